@@ -13,7 +13,6 @@ mod divergence;
 mod failover;
 mod health;
 mod http;
-mod leader_follows;
 mod leadership;
 mod membership;
 mod metrics;
@@ -24,7 +23,6 @@ mod revocations;
 mod run;
 mod service;
 mod sessions;
-mod slow;
 mod status_page;
 mod stopping;
 #[cfg(test)]
@@ -33,6 +31,7 @@ mod test_nodes;
 mod test_services;
 mod tls;
 mod trail;
+mod trials;
 mod wall_clock;
 mod webhook;
 

@@ -117,6 +117,7 @@ fn new_seeds(day: u64) -> [Step; 3] {
         ("PROPTEST_RNG_SEED", day.to_string()),
         ("INTERLOCK_PROPERTY_SEED", day.to_string()),
         ("INTERLOCK_KEY_SEEDS", range(KEY_SEEDS_PER_DAY)),
+        ("INTERLOCK_PLANNER_SEEDS", "5000".to_owned()),
     ];
     let simulate = format!("simulate --seeds {} --jobs 2 --optimized", range(SIMULATION_SEEDS_PER_DAY));
     [

@@ -39,6 +39,7 @@ const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
 const HEALTH: &str = "interlock-health";
+const PLANNER: &str = "interlock-planner";
 const HOST: &str = "interlock-host";
 const SHARES: &str = "interlock-shares";
 const PROTO: &str = "interlock-proto";
@@ -63,7 +64,7 @@ const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 
-const ARROWS: [Arrow; 40] = [
+const ARROWS: [Arrow; 41] = [
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
@@ -75,12 +76,17 @@ const ARROWS: [Arrow; 40] = [
     arrow(HOST, &[], &[TESTKIT]),
     arrow(SHARES, &[], &[]),
     arrow(HEALTH, &[CORE], &[]),
+    arrow(PLANNER, &[CORE, HEALTH], &[DISK]),
     arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
     arrow(HTTP, &[HOST], &[TLS]),
     arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
-    arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
+    arrow(
+        NODE,
+        &[CORE, DISK, HEALTH, HOST, PLANNER, PROTO, STORE, TELEMETRY, TLS],
+        &[AGENT, CLIENT, TESTKIT],
+    ),
     arrow(CLIENT, &[CORE, DISK, HEALTH, HOST, PERMIT, PROTO, TLS], &[NODE, STORE, TESTKIT]),
     arrow(GATE, &[CORE, DISK, MESSAGES, PERMIT, SHARES], &[HOST, PRIVVAL]),
     arrow(

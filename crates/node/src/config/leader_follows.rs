@@ -1,47 +1,16 @@
 //! The region of a node, and how fast leadership follows the leases.
 
 use super::{ConfigError, REGION_BYTES_MAX, refuse};
-use serde::Deserialize;
-use std::time::Duration;
+use interlock_planner::LeaderFollows;
 
-/// How fast leadership follows the leases, in milliseconds.
-#[derive(Debug, Clone, Copy, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct LeaderFollows {
-    /// How long another region must have clearly more holders, without any lease being granted, before leadership
-    /// moves.
-    pub stable_ms: u64,
-    /// Shortest time between two transfers. For this long after an election, a new leader does not wait for
-    /// `stable_ms`.
-    pub quiet_ms: u64,
-}
-
-impl Default for LeaderFollows {
-    fn default() -> Self {
-        Self { stable_ms: 5_000, quiet_ms: 60_000 }
+/// Rejects settings with which leadership could move all the time.
+pub(super) fn check(settings: LeaderFollows) -> Result<(), ConfigError> {
+    let LeaderFollows { stable_ms, quiet_ms } = settings;
+    if stable_ms == 0 || quiet_ms < stable_ms {
+        let rule = "need 1 <= stable_ms <= quiet_ms";
+        return refuse(format!("leader_follows: stable_ms is {stable_ms}, quiet_ms is {quiet_ms}: {rule}"));
     }
-}
-
-impl LeaderFollows {
-    pub(crate) fn stable(self) -> Duration {
-        Duration::from_millis(self.stable_ms)
-    }
-
-    pub(crate) fn quiet(self) -> Duration {
-        Duration::from_millis(self.quiet_ms)
-    }
-
-    /// Rejects settings with which leadership could move all the time.
-    pub(super) fn check(self) -> Result<(), ConfigError> {
-        let Self { stable_ms, quiet_ms } = self;
-        if stable_ms == 0 || quiet_ms < stable_ms {
-            let rule = "need 1 <= stable_ms <= quiet_ms";
-            return refuse(format!(
-                "leader_follows: stable_ms is {stable_ms}, quiet_ms is {quiet_ms}: {rule}"
-            ));
-        }
-        Ok(())
-    }
+    Ok(())
 }
 
 pub(super) fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
@@ -72,10 +41,10 @@ mod tests {
 
     #[test]
     fn the_lead_rests() {
-        assert_eq!(LeaderFollows::default().check(), Ok(()));
+        assert_eq!(check(LeaderFollows::default()), Ok(()));
         for (stable_ms, quiet_ms) in [(0, 1), (2, 1)] {
             let hasty = LeaderFollows { stable_ms, quiet_ms };
-            assert_refused(hasty.check(), &format!("stable_ms is {stable_ms}, quiet_ms is {quiet_ms}:"));
+            assert_refused(check(hasty), &format!("stable_ms is {stable_ms}, quiet_ms is {quiet_ms}:"));
         }
     }
 }

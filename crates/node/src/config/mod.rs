@@ -6,10 +6,9 @@ mod limits;
 mod peer_override;
 mod webhook;
 
-pub use failover::Failover;
 pub(crate) use failover::REGION_BYTES_MAX;
+pub use interlock_planner::{Failover, LeaderFollows};
 pub use interlock_tls::TlsFiles;
-pub use leader_follows::LeaderFollows;
 pub(crate) use limits::CLIENT_MESSAGE_BYTES_MAX;
 pub use limits::Limits;
 pub use peer_override::PeerOverride;
@@ -243,8 +242,8 @@ impl NodeConfig {
             ));
         }
         leader_follows::check_region(self.region.as_deref())?;
-        self.leader_follows.check()?;
-        self.failover.check()?;
+        leader_follows::check(self.leader_follows)?;
+        failover::check(&self.failover)?;
         self.limits.check()?;
         Webhook::check_all(&self.webhook)?;
         let found = self.metrics.keys_max;

@@ -5,11 +5,9 @@
 //! use a whole core.
 
 use interlock_core::KeyId;
+use interlock_planner::times::ROUND;
 use std::collections::{BTreeSet, HashMap};
-use std::time::{Duration, Instant};
-
-/// Duration of a round over all keys.
-const ROUND: Duration = Duration::from_secs(10);
+use std::time::Instant;
 
 /// The keys to check.
 #[derive(Debug, Default)]
@@ -87,6 +85,7 @@ impl Attention {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     impl Attention {
         /// The number of planned checks.

@@ -1,33 +1,37 @@
 //! Leases that move back and forth.
 
-use super::backoff::History;
-use super::cause::Cause;
+use super::Cause;
 use super::testing::{Plain, World, holder, moves, record, report};
-use crate::config::Failover;
 use crate::sessions::KeyReport;
 use interlock_core::SignerId;
-use std::time::{Duration, Instant};
 
 fn signer(name: &str) -> SignerId {
     SignerId::parse(name).unwrap()
 }
 
-fn wait(history: &History, cause: Cause, now: Instant) -> Duration {
-    history.wait_until(&Failover::default(), cause, now).map_or(Duration::ZERO, |until| until - now)
+/// How long after `moved_ms` the next failover may follow, in seconds.
+fn wait(world: &World, problem: KeyReport, moved_ms: u64) -> u64 {
+    world.connect(&holder("alpha", 1), 0, problem);
+    world.connect(&holder("alpha", 1), moved_ms, problem);
+    world.connect(&holder("beta", 1), moved_ms, report(Some(9)));
+    let until = world.judge(moved_ms, &record(Some(holder("alpha", 1)), Some(9))).again_at.unwrap();
+    (until - world.at(moved_ms)).as_secs()
+}
+
+fn catching_up() -> KeyReport {
+    KeyReport { catching_up: true, ..report(Some(9)) }
 }
 
 #[test]
 fn each_further_move_waits_twice_as_long_up_to_the_cap() {
-    let (settings, mut now) = (Failover::default(), Instant::now());
-    let mut history = History::first(signer("alpha"), now);
+    let mut world = World::new();
+    let mut now_ms = 10_000;
     let mut waits = Vec::new();
     for _ in 0..12 {
-        waits.push((
-            wait(&history, Cause::CatchingUp, now).as_secs(),
-            wait(&history, Cause::NodeGone, now).as_secs(),
-        ));
-        now += wait(&history, Cause::CatchingUp, now);
-        history.moved(&settings, signer("alpha"), now);
+        world.lost_by("alpha", now_ms);
+        let seconds = wait(&world, catching_up(), now_ms);
+        waits.push((seconds, wait(&world, KeyReport { node_connected: false, ..report(Some(9)) }, now_ms)));
+        now_ms += seconds * 1_000;
     }
     // At the limit, one doubling is removed in the time of one wait.
     let expected = [
@@ -49,20 +53,13 @@ fn each_further_move_waits_twice_as_long_up_to_the_cap() {
 
 #[test]
 fn the_wait_falls_while_nothing_moves_and_ends() {
-    let (settings, start) = (Failover::default(), Instant::now());
-    let mut history = History::first(signer("alpha"), start);
-    for _ in 0..3 {
-        history.moved(&settings, signer("alpha"), start);
+    for (minutes, expected) in [(0, 16), (4, 16), (5, 8), (10, 4), (15, 2), (20, 1), (600, 1)] {
+        let mut world = World::new();
+        (0..4).for_each(|_| world.lost_by("alpha", 10_000));
+        let now_ms = 10_000 + minutes * 60_000;
+        world.lost_by("beta", now_ms);
+        assert_eq!(wait(&world, catching_up(), now_ms), expected, "{minutes}");
     }
-    let level_after = |minutes: u64| {
-        let mut later = history.clone();
-        let now = start + Duration::from_secs(60 * minutes);
-        later.moved(&settings, signer("beta"), now);
-        wait(&later, Cause::Stalled, now).as_secs()
-    };
-    assert_eq!([0, 4, 5, 10, 15, 20, 600].map(level_after), [16, 16, 8, 4, 2, 1, 1]);
-    let over = |minutes: u64| history.is_over(&settings, start + Duration::from_secs(60 * minutes));
-    assert_eq!((over(19), over(20)), (false, true));
 }
 
 #[test]
@@ -72,7 +69,7 @@ fn the_first_failover_never_waits_and_an_off_switch_is_one() {
     world.connect(&holder("beta", 1), 0, report(Some(9)));
     let record = record(Some(holder("alpha", 1)), Some(9));
     assert_eq!(world.decide(1, &record), moves(holder("beta", 1), Cause::Unfit));
-    world.history = Some(History::first(signer("beta"), world.at(0)));
+    world.lost_by("beta", 0);
     assert_eq!(world.decide(1, &record), Plain::Wait(Cause::Unfit));
     assert_eq!(world.judge(1, &record).again_at, Some(world.at(1000)));
     world.settings.backoff_ms = 0;
@@ -83,9 +80,8 @@ fn the_first_failover_never_waits_and_an_off_switch_is_one() {
 #[test]
 fn a_key_whose_holder_has_ended_never_waits() {
     let mut world = World::new();
-    let mut history = History::first(signer("alpha"), world.at(0));
-    (0..9).for_each(|_| history.moved(&world.settings, signer("alpha"), world.at(0)));
-    world.history = Some(history);
+    world.lost_by("alpha", 0);
+    (0..9).for_each(|_| world.lost_by("alpha", 0));
     world.connect(&holder("alpha", 2), 1_000, report(Some(9)));
     let alpha = |cause| moves(holder("alpha", 2), cause);
     assert_eq!(world.decide(1_001, &record(None, Some(9))), alpha(Cause::NoHolder));
@@ -99,12 +95,11 @@ fn a_key_whose_holder_has_ended_never_waits() {
 #[test]
 fn no_history_keeps_a_key_with_a_silent_holder() {
     let mut world = World::new();
-    let mut history = History::first(signer("alpha"), world.at(0));
+    world.lost_by("alpha", 0);
     for _ in 0..1000 {
-        history.moved(&world.settings, signer("beta"), world.at(0));
-        history.moved(&world.settings, signer("alpha"), world.at(0));
+        world.lost_by("beta", 0);
+        world.lost_by("alpha", 0);
     }
-    world.history = Some(history);
     let record = record(Some(holder("alpha", 1)), Some(9));
     let dead_max_ms = world.settings.backoff_dead_max_ms;
     world.connect(&holder("alpha", 1), 0, report(Some(9)));
@@ -125,11 +120,10 @@ fn no_history_keeps_a_key_with_a_silent_holder() {
 #[test]
 fn a_holder_that_cannot_sign_is_waited_for_no_longer_than_a_dead_one() {
     let mut world = World::new();
-    let mut history = History::first(signer("alpha"), world.at(0));
+    world.lost_by("alpha", 0);
     for _ in 0..20 {
-        history.moved(&world.settings, signer("beta"), world.at(0));
+        world.lost_by("beta", 0);
     }
-    world.history = Some(history);
     let record = record(Some(holder("alpha", 1)), Some(9));
     let dead_max_ms = world.settings.backoff_dead_max_ms;
     world.connect(&holder("alpha", 1), dead_max_ms - 1, KeyReport { fit: false, ..report(Some(9)) });
@@ -147,7 +141,7 @@ fn a_signer_that_flaps_does_not_take_the_key_with_it() {
     for name in ["alpha", "beta", "gamma"] {
         world.connect(&holder(name, 1), 2000, report(Some(9)));
     }
-    world.history = Some(History::first(signer("alpha"), world.at(0)));
+    world.lost_by("alpha", 0);
     assert_eq!(world.decide(2001, &of_beta), Plain::Keep, "its return changes nothing");
     world.hear(&holder("beta", 1), 2001, KeyReport { fit: false, ..report(Some(9)) });
     assert_eq!(world.decide(2002, &of_beta), moves(holder("gamma", 1), Cause::Unfit));

@@ -4,7 +4,7 @@
 //! The driver checks this before it proposes a failover, to avoid useless proposals. The actual protection is
 //! elsewhere: in the approval rules (R27) and the proposer.
 
-use crate::failover::cause::Cause;
+use crate::failover::Cause;
 use crate::proposer::IdentityLeases;
 use interlock_core::{KeyId, KeyRecord, Reason};
 use std::collections::BTreeMap;

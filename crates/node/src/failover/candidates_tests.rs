@@ -1,7 +1,6 @@
 //! The order of standbys, and the problems of a key that operators see.
 
-use super::backoff::History;
-use super::cause::Cause;
+use super::Cause;
 use super::overrun::is_running;
 use super::testing::{KEY, Plain, World, holder, moves, reason, record, report};
 use super::{AlarmKind, Alarms};
@@ -20,9 +19,8 @@ fn a_recent_loss_counts_before_the_region_and_the_region_before_the_order_of_the
         world.sessions.open(&holder(name, 1), 1, region, world.at(0)).unwrap();
         world.hear(&holder(name, 1), 0, report(Some(9)));
     }
-    let mut history = History::first(holder("gamma", 1).signer, world.at(0));
-    history.moved(&world.settings, holder("omega", 1).signer, world.at(0));
-    world.history = Some(history);
+    world.lost_by("gamma", 0);
+    world.lost_by("omega", 0);
     for name in ["delta", "beta", "alpha", "gamma", "omega"] {
         assert_eq!(world.decide(1, &key), moves(holder(name, 1), Cause::NoHolder));
         world.sessions.closed(&holder(name, 1), 1, world.at(1));

@@ -1,6 +1,6 @@
 //! Counts automatic failovers and their durations, for metrics. The counters are only in memory.
 
-use crate::failover::cause::Cause;
+use crate::failover::Cause;
 use interlock_host::Mutex;
 use interlock_telemetry::metrics::Histogram;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Cases for the failure detector, with time as data.
 
-use super::cause::Cause;
+use super::Cause;
 use super::testing::{KEY, Plain, World, holder, moves, record, report};
 use crate::sessions::KeyReport;
 use interlock_core::key::Unused;
@@ -60,8 +60,9 @@ fn a_lost_validator_node_moves_the_lease_after_its_grace() {
 #[test]
 fn a_key_is_heard_of_while_somebody_connected_could_sign_with_it() {
     let (world, record) = (World::new(), record(Some(holder("alpha", 1)), Some(9)));
-    let can_sign =
-        |at_ms| world.sessions.read(|sessions| world.view(sessions, at_ms).any_can_sign(KEY, &record));
+    let can_sign = |at_ms| {
+        world.sessions.read(|sessions| world.view(sessions, at_ms).facts(KEY, &record).any_can_sign())
+    };
     assert!(!can_sign(0));
     world.connect(&holder("alpha", 1), 0, report(Some(9)));
     assert!(can_sign(499), "the holder itself");
@@ -242,17 +243,13 @@ fn an_hour_that_this_process_slept_is_held_against_nobody() {
 fn no_part_of_the_detector_knows_a_wall_clock() {
     let sources = [
         include_str!("attention.rs"),
-        include_str!("backoff.rs"),
-        include_str!("candidates.rs"),
-        include_str!("detector.rs"),
+        include_str!("view.rs"),
         include_str!("driver.rs"),
         include_str!("tick.rs"),
         include_str!("signer_health.rs"),
-        include_str!("stall.rs"),
         include_str!("suspicion.rs"),
         include_str!("watch.rs"),
         include_str!("../sessions/mod.rs"),
-        include_str!("../sessions/health.rs"),
     ];
     for source in sources {
         assert!(!source.contains("SystemTime") && !source.contains("UNIX_EPOCH"));

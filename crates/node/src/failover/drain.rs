@@ -5,9 +5,9 @@
 //! is safe at any time, whatever the holder answers.
 
 use crate::failover::attention::Attention;
-use crate::failover::watch::TICK;
 use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use interlock_host::Mutex;
+use interlock_planner::times::{DRAIN, TICK};
 use interlock_proto::v1::DrainOutcome;
 use interlock_store::StateHandle;
 use std::collections::BTreeMap;
@@ -15,9 +15,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
 
-/// Longest time for a drain. The holder is told this limit. After it, the holder continues to sign if it still has the
-/// lease.
-pub(crate) const DRAIN: Duration = Duration::from_millis(2_000);
 /// Number of requests that a session may still have to read. If it misses some, it does not ask its signer, and the
 /// drain ends with a timeout.
 const REQUESTS_MAX: usize = 1024;
@@ -32,7 +29,7 @@ pub(crate) struct DrainRequest {
 }
 
 #[derive(Debug)]
-struct OperatorMove {
+struct PlannedMove {
     by: String,
     to: Holder,
     /// The holder that was asked to drain, its lease epoch, and the channel for its answer.
@@ -50,7 +47,7 @@ pub(crate) struct AlreadyMoving {
 /// All planned failovers of this node.
 #[derive(Debug)]
 pub(crate) struct Drains {
-    table: Mutex<BTreeMap<KeyId, OperatorMove>>,
+    table: Mutex<BTreeMap<KeyId, PlannedMove>>,
     asked: broadcast::Sender<Arc<DrainRequest>>,
 }
 
@@ -69,19 +66,19 @@ impl Drains {
         to: &Holder,
     ) -> Result<Moving, AlreadyMoving> {
         let mut table = self.table.lock();
-        if let Some(OperatorMove { by, to, .. }) = table.get(&key) {
+        if let Some(PlannedMove { by, to, .. }) = table.get(&key) {
             return Err(AlreadyMoving { to: to.clone(), by: by.clone() });
         }
-        table.insert(key, OperatorMove { by: by.to_owned(), to: to.clone(), asked: None });
+        table.insert(key, PlannedMove { by: by.to_owned(), to: to.clone(), asked: None });
         Ok(Moving { drains: Arc::clone(self), key })
     }
 
-    /// Whether an operator moves any lease now.
+    /// Whether any lease is being drained.
     pub(crate) fn any(&self) -> bool {
         !self.table.lock().is_empty()
     }
 
-    /// Removes the keys whose leases an operator moves now, and plans a check for later. A holder that returns its
+    /// Removes the keys whose leases are being drained, and plans a check for later. A holder that returns its
     /// lease during a drain is not dead.
     pub(super) fn skip_moving(&self, keys: &mut Vec<KeyId>, attention: &mut Attention, now: Instant) {
         let table = self.table.lock();
@@ -97,7 +94,7 @@ impl Drains {
 
     /// A holder reports that it has finished its height under this lease epoch.
     pub(crate) fn finished(&self, holder: &Holder, key: KeyId, epoch: Epoch) {
-        if let Some(OperatorMove { asked: Some((asked, asked_epoch, answer)), .. }) =
+        if let Some(PlannedMove { asked: Some((asked, asked_epoch, answer)), .. }) =
             self.table.lock().get(&key)
             && (asked, *asked_epoch) == (holder, epoch)
         {
@@ -107,8 +104,8 @@ impl Drains {
 
     /// The session of a process has ended.
     pub(crate) fn closed(&self, holder: &Holder) {
-        for operator_move in self.table.lock().values() {
-            if let Some((asked, _, answer)) = &operator_move.asked
+        for planned in self.table.lock().values() {
+            if let Some((asked, _, answer)) = &planned.asked
                 && asked == holder
                 && answer.borrow().is_none()
             {
@@ -131,23 +128,50 @@ impl Moving {
         &self,
         holder: &Holder,
         epoch: Epoch,
+        limit: Duration,
         gave_back: impl Future<Output = ()>,
     ) -> DrainOutcome {
         let (answer, mut heard) = watch::channel(None);
-        if let Some(operator_move) = self.drains.table.lock().get_mut(&self.key) {
-            operator_move.asked = Some((holder.clone(), epoch, answer));
+        if let Some(planned) = self.drains.table.lock().get_mut(&self.key) {
+            planned.asked = Some((holder.clone(), epoch, answer));
         }
-        let asked = DrainRequest { holder: holder.clone(), key: self.key, epoch, ends_after: DRAIN };
-        if self.drains.asked.send(Arc::new(asked)).is_err() {
-            // This node has no open session.
-            return DrainOutcome::Gone;
-        }
+
         tokio::select! {
             // The sender exists until the planned failover ends, which is after this wait.
             _ = heard.changed() => heard.borrow().unwrap_or(DrainOutcome::Gone),
             () = gave_back => DrainOutcome::GaveBack,
-            () = tokio::time::sleep(DRAIN) => DrainOutcome::TimedOut,
+            outcome = self.keep_ordering(holder, epoch, limit) => outcome,
         }
+    }
+
+    /// Each order is short, so that the holder soon signs again if this leader dies.
+    async fn keep_ordering(&self, holder: &Holder, epoch: Epoch, mut left: Duration) -> DrainOutcome {
+        while !left.is_zero() {
+            if !self.order(holder, epoch, left.min(DRAIN)) {
+                return DrainOutcome::Gone;
+            }
+            let pause = if left > DRAIN { DRAIN / 2 } else { left };
+            tokio::time::sleep(pause).await;
+            left -= pause;
+        }
+        DrainOutcome::TimedOut
+    }
+
+    /// Call this if the lease stays. A holder that has finished then signs again, without waiting for the end of its order.
+    pub(crate) fn cancel(&self) {
+        if let Some(PlannedMove { asked: Some((holder, epoch, answer)), .. }) =
+            self.drains.table.lock().get(&self.key)
+            && *answer.borrow() == Some(DrainOutcome::Finished)
+        {
+            // A signer of each release replaces its order with a newer one.
+            self.order(holder, *epoch, TICK);
+        }
+    }
+
+    /// Returns false if this node has no open session.
+    fn order(&self, holder: &Holder, epoch: Epoch, ends_after: Duration) -> bool {
+        let request = DrainRequest { holder: holder.clone(), key: self.key, epoch, ends_after };
+        self.drains.asked.send(Arc::new(request)).is_ok()
     }
 }
 

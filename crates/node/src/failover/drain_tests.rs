@@ -20,7 +20,8 @@ fn begun() -> (Arc<Drains>, Moving) {
 async fn drained(answer: impl FnOnce(&Drains)) -> DrainOutcome {
     let (drains, moving) = begun();
     let mut questions = drains.subscribe();
-    let draining = tokio::spawn(async move { moving.drain(&holder("alpha"), Epoch(3), pending()).await });
+    let draining =
+        tokio::spawn(async move { moving.drain(&holder("alpha"), Epoch(3), DRAIN, pending()).await });
     let asked = questions.recv().await.unwrap();
     let expected = DrainRequest { holder: holder("alpha"), key: KEY, epoch: Epoch(3), ends_after: DRAIN };
     assert_eq!(*asked, expected);
@@ -59,13 +60,30 @@ async fn a_holder_that_goes_is_not_waited_for_and_what_it_had_finished_stays_fin
 async fn a_lease_that_is_given_back_ends_the_wait() {
     let (drains, moving) = begun();
     let _session = drains.subscribe();
-    assert_eq!(moving.drain(&holder("alpha"), Epoch(3), ready(())).await, DrainOutcome::GaveBack);
+    assert_eq!(moving.drain(&holder("alpha"), Epoch(3), DRAIN, ready(())).await, DrainOutcome::GaveBack);
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_any_session_nobody_is_waited_for() {
     let (_drains, moving) = begun();
-    assert_eq!(moving.drain(&holder("alpha"), Epoch(3), pending()).await, DrainOutcome::Gone);
+    assert_eq!(moving.drain(&holder("alpha"), Epoch(3), DRAIN, pending()).await, DrainOutcome::Gone);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_drain_renews_its_order_and_a_canceled_one_ends_it() {
+    let (drains, moving) = begun();
+    let mut orders = drains.subscribe();
+    let alpha = holder("alpha");
+    let finish = async {
+        tokio::time::sleep(DRAIN + TICK).await;
+        drains.finished(&alpha, KEY, Epoch(3));
+    };
+    let (outcome, ()) = tokio::join!(moving.drain(&alpha, Epoch(3), DRAIN * 2, pending()), finish);
+    assert_eq!(outcome, DrainOutcome::Finished);
+
+    moving.cancel();
+    let lengths: Vec<_> = std::iter::from_fn(|| Some(orders.try_recv().ok()?.ends_after)).collect();
+    assert_eq!(lengths, [DRAIN, DRAIN, DRAIN, TICK]);
 }
 
 #[test]

@@ -1,43 +1,18 @@
 //! The driver carries out the decisions of the failure detector. The test chooses the time of each tick.
 
 use super::*;
-use crate::failover::seek::HeardKeys;
 use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
-use crate::proposer::ProposeError;
+use crate::proposer::{ProposeError, not_proposed};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, KeyId, KeyState, Policy};
+use interlock_planner::leader::HeardKeys;
+use interlock_planner::lease::Move;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-fn driver(node: &LoneNode) -> Driver {
-    Driver {
-        cluster: Arc::clone(&node.cluster),
-        sessions: Arc::clone(&node.sessions),
-        proposer: node.proposer.clone(),
-        findings: Arc::clone(&node.findings),
-        drains: Arc::clone(&node.drains),
-        seeker: Arc::clone(&node.seeker),
-    }
-}
-
 fn running(node: &LoneNode) -> (Running, mpsc::UnboundedReceiver<Event>) {
-    let driver = Arc::new(driver(node));
-    let (events, results) = mpsc::unbounded_channel();
-    let (applied, detector) = (node.state.subscribe(), Detector::new(node.settings.clone(), Instant::now()));
-    let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
-    (
-        Running {
-            commit_wait: CommitWait::default(),
-            driver,
-            applied,
-            events,
-            detector,
-            seeking,
-            failed_moves,
-        },
-        results,
-    )
+    Running::new(Arc::clone(&node.executor), Arc::clone(&node.peers))
 }
 
 async fn next(results: &mut mpsc::UnboundedReceiver<Event>) -> Event {
@@ -102,9 +77,7 @@ async fn a_pause_stops_a_failover_that_was_decided_before_it() {
         protocol: interlock_core::Protocol::Cometbft,
         key,
         epoch: Epoch(1),
-        to: holder("beta", 1),
-        cause: Cause::Unfit,
-        since,
+        step: Move { to: holder("beta", 1), cause: Cause::Unfit, since, evidence: None, drain: None },
     }]);
     running.handle(next(&mut results).await, since).await;
     assert_eq!((node.record(key).holder, node.findings.counts.all().len()), (Some(alpha), 0));
@@ -119,9 +92,7 @@ async fn a_failover_that_failed_is_tried_again_after_a_pause() {
         protocol: interlock_core::Protocol::Cometbft,
         key,
         epoch: Epoch(0),
-        to: holder("beta", 1),
-        cause: Cause::Unfit,
-        since,
+        step: Move { to: holder("beta", 1), cause: Cause::Unfit, since, evidence: None, drain: None },
     };
     for error in [not_proposed("refused"), ProposeError::Unknown("late".to_owned())] {
         assert!(running.detector.health.mark_in_flight(key));
@@ -147,8 +118,15 @@ async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_late
     node.connect(&alpha, &keys, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
     let follower = node.follower().await;
     let reported = ReportedSignature { key: keys[0], by: alpha, signed: position(3) };
-    freeze_if_unapproved(&Driver { cluster: Arc::clone(&follower.cluster), ..driver(&node) }, &reported)
-        .await;
+    let behind = Executor {
+        cluster: Arc::clone(&follower.cluster),
+        sessions: Arc::default(),
+        settings: node.settings.clone(),
+        proposer: node.proposer.clone(),
+        findings: Arc::clone(&node.findings),
+        drains: Arc::default(),
+    };
+    freeze_if_unapproved(&behind, &reported).await;
     assert_eq!((node.record(keys[0]).state, alarms(&node)), (KeyState::Active, vec![]), "it may be behind");
 
     let (mut running, mut results) = running(&node);
@@ -169,7 +147,7 @@ async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
     let keys = node.add_keys(1_100, Policy::default()).await;
     node.connect(&holder("alpha", 1), &keys[..1_090], report(None));
     node.connect(&holder("beta", 1), &keys[1_000..], KeyReport { fit: false, ..report(None) });
-    assert_eq!(node.seeker.heard_keys().await, HeardKeys { of_signers: 1_090, of_agents: 0 });
+    assert_eq!(node.surveyor.heard_keys().await, HeardKeys { of_signers: 1_090, of_agents: 0 });
 }
 
 /// An agent calls only the leader. If a trial counted its key, no voter could replace a slow leader.
@@ -178,7 +156,7 @@ async fn a_trial_does_not_count_the_keys_of_agents() {
     let node = LoneNode::leader().await;
     let key = node.add_keys(1, Policy { lease_ttl_ms: Some(9_000), ..Policy::default() }).await;
     node.connect(&holder("alpha", 1), &key, report(None));
-    assert_eq!(node.seeker.heard_keys().await, HeardKeys { of_signers: 0, of_agents: 1 });
+    assert_eq!(node.surveyor.heard_keys().await, HeardKeys { of_signers: 0, of_agents: 1 });
 
     let (trials, stopwatch) = (node.node_trials(node.network()), &node.health.disk.stopwatch);
     let probe = async {

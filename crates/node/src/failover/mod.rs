@@ -1,45 +1,35 @@
-//! Automatic failover. The failure detector decides from its memory and the time. The driver carries out the decisions,
-//! only on the leader.
+//! Gives facts to `interlock_planner`, and carries out its decisions. Nothing here chooses a holder or a leader.
 //!
-//! - `detector`, `stall`: signals that a holder has a problem
-//! - `commit_wait`: whether the guard cluster keeps the holders waiting
-//! - `candidates`: the new holder
-//! - `backoff`: delays repeated failovers
-//! - `suspicion`: delays failovers while the leader itself may be disconnected
-//! - `blocked`: keeps a lease in place while automatic failover is paused, or an identity lease has not expired
-//! - `attention`, `signer_health`: which keys need a check, and what is known about them
-//! - `overrun`: freezes a key after a signature without an approval
-//! - `alarms`, `counts`, `denials`: information for operators
+//! | | Leases | Leadership |
+//! |---|---|---|
+//! | facts | `view`, `watch`, `commit_wait` | `survey`, `suspicion` |
+//! | calls the planner | `tick`, `attention`, `signer_health` | `leader` |
+//! | moves | `driver`, `blocked`, `executor`, `drain` | `leader` |
 //!
-//! All of these are pure, with time as data. Only `driver` has input and output. No file here decides what may be
-//! signed. A wrong decision moves a lease without need, but it cannot cause a double sign, because the approval rules
-//! check the lease epoch.
+//! `overrun` freezes a key after a signature without an approval. `alarms`, `counts` and `denials` inform operators.
 //!
-//! If a holder is connected but does not report on a key for `heartbeat_timeout_ms`, it counts as not healthy for this
-//! key. It may be alive only for its other keys. A key is checked when something changed or a time limit has ended, and
-//! otherwise every ten seconds. So 100,000 keys cost little.
+//! A key is checked when something changed or a time limit has ended, and otherwise once in a round. So 100,000 keys
+//! cost little.
 
 mod alarm;
 mod alarm_news;
 mod alarms;
 mod attention;
-mod backoff;
 mod blocked;
-mod candidates;
-mod cause;
 mod commit_wait;
 mod counts;
 mod denials;
-pub(crate) mod detector;
 pub(crate) mod drain;
 mod driver;
+mod executor;
+mod leader;
 mod outcome;
 mod overrun;
-mod seek;
 mod signer_health;
-mod stall;
+mod survey;
 mod suspicion;
 mod tick;
+mod view;
 mod watch;
 
 #[cfg(test)]
@@ -64,18 +54,27 @@ mod worlds_tests;
 pub(crate) use alarm::{Alarm, AlarmId, AlarmKind, alarm_id};
 pub(crate) use alarm_news::AlarmNews;
 pub(crate) use alarms::{AlarmSet, Alarms, FoundProblem, News};
-pub(crate) use cause::Cause;
 pub(crate) use counts::FailoverCounts;
-pub(crate) use driver::{Driver, run};
-pub(crate) use seek::Seeker;
-pub(crate) use signer_health::AUTOMATIC;
+pub(crate) use driver::run;
+pub(crate) use executor::Executor;
+pub(crate) use interlock_planner::lease::Cause;
+pub(crate) use leader::place_leader;
+pub(crate) use survey::Surveyor;
+pub(crate) use view::View;
 
 use interlock_core::KeyId;
 use interlock_health::{Problem, Refusals};
 use interlock_host::Mutex;
+use interlock_planner::SlowParts;
+use interlock_planner::lease::Memory;
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
-/// Alarms and counters for operators, in the memory of this node.
+/// What the planner remembers about each key. Lock it after the sessions and the state.
+pub(crate) type Memories = Arc<Mutex<HashMap<KeyId, Memory>>>;
+
+/// Measurements, alarms and counters, in the memory of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// The region and the own problems of each peer, from its last answer.
@@ -87,4 +86,8 @@ pub(crate) struct Findings {
     pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,
     /// Asks for a trial of the guard nodes, because votes or commits are late.
     pub(crate) cluster_may_be_slow: tokio::sync::Notify,
+    pub(crate) slow_parts: Mutex<SlowParts>,
+    pub(crate) memories: Memories,
+    /// No other node took the leadership after sessions were lost, so failovers need not wait.
+    must_lead_on: AtomicBool,
 }

@@ -1,9 +1,10 @@
 //! Handles and logs the results of the driver's tasks.
 
 use crate::failover::signer_health::{LeaseMove, StuckKey};
-use crate::failover::watch::TICK;
 use crate::proposer::ProposeError;
 use interlock_core::{KeyId, Verdict};
+use interlock_planner::lease::Move;
+use interlock_planner::times::TICK;
 use std::time::{Duration, Instant};
 use tracing::{debug, info, warn};
 
@@ -47,19 +48,21 @@ pub(crate) enum Event {
     Moved(Vec<(LeaseMove, Result<Verdict, ProposeError>)>),
     /// A reported signature was checked. If it was not approved, its key was frozen.
     ReportChecked(KeyId),
-    LeadershipNotMoved(String),
+    /// A drain led to no move.
+    NotDrained(KeyId),
 }
 
 /// Logs the results. `again`: a failure was logged recently.
 pub(super) fn log_moves(moved: &[(LeaseMove, Result<Verdict, ProposeError>)], again: bool) {
     let few = moved.len() <= LINES_MAX;
     let mut failed = 0_usize;
-    for (LeaseMove { key, to, cause, .. }, outcome) in moved {
+    for (LeaseMove { key, step: Move { to, cause, evidence, .. }, .. }, outcome) in moved {
         match outcome {
-            Ok(Verdict::Granted(grant)) if few => {
+            Ok(Verdict::Granted(grant)) if few || evidence.is_some() => {
+                let detail = evidence.as_ref().map(ToString::to_string);
                 let previous = grant.previous.as_ref();
                 let from = previous.map_or_else(|| "none".to_owned(), ToString::to_string);
-                info!(%key, from, to = %grant.holder, epoch = %grant.epoch, %cause, "lease moved");
+                info!(%key, from, to = %grant.holder, epoch = %grant.epoch, %cause, detail, "lease moved");
             }
             Ok(Verdict::Granted(grant)) => {
                 debug!(%key, to = %grant.holder, epoch = %grant.epoch, "lease moved")
@@ -75,7 +78,7 @@ pub(super) fn log_moves(moved: &[(LeaseMove, Result<Verdict, ProposeError>)], ag
     }
     if let (false, Some((lease_move, first))) = (few || again, moved.first()) {
         let first = first.as_ref().map_or_else(ToString::to_string, |verdict| verdict.rule().to_string());
-        info!(leases = moved.len(), failed, to = %lease_move.to, cause = %lease_move.cause, first, "many leases moved");
+        info!(leases = moved.len(), failed, to = %lease_move.step.to, cause = %lease_move.step.cause, first, "many leases moved");
     }
 }
 

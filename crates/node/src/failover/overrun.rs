@@ -5,7 +5,7 @@
 //! committed before its signature exists, and the signature exists before it is reported. So that read contains the
 //! approval.
 
-use crate::failover::detector::View;
+use crate::failover::View;
 use crate::sessions::of_signer;
 use interlock_core::cometbft::Position;
 use interlock_core::{Action, ClusterId, Command, Holder, KeyId, KeyName, KeyRecord, KeyState, Reason};

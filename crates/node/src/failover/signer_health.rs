@@ -1,29 +1,18 @@
-//! What the failure detector remembers between two ticks, and the check of some keys. It has no input or output, and
-//! time is data.
-//!
-//! A tick checks only keys with changes, and keys whose time limit has ended.
+//! Checks some keys: asks the planner about their leases, and finds their alarms. It has no input or output, and time
+//! is data.
 
 use crate::config::Failover;
-use crate::failover::AlarmKind;
 use crate::failover::attention::Attention;
-use crate::failover::backoff::History;
-use crate::failover::cause::Cause;
-use crate::failover::detector::{Decision, Memory, View};
 use crate::failover::overrun::{ReportedSignature, is_running, reported_signature};
-use crate::failover::stall::{Blame, newest_approval, unsigned};
+use crate::failover::{AlarmKind, Cause, Memories, View};
 use crate::sessions::side_by_side;
-use interlock_core::cometbft::Position;
 use interlock_core::{
-    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, Reason, State,
-    Verdict,
+    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, State, Verdict,
 };
 use interlock_health::{INSTALLATION_TIME, is_new_key};
+use interlock_planner::lease::{Decision, Facts, Memory, Move, Plan, plan};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
-
-/// The reason of each automatic failover starts with this text. So every node recognizes automatic failovers in the
-/// log.
-pub(crate) const AUTOMATIC: &str = "automatic: ";
 
 /// A lease that should move.
 #[derive(Debug, Clone)]
@@ -31,17 +20,14 @@ pub(crate) struct LeaseMove {
     pub(crate) key: KeyId,
     pub(crate) protocol: Protocol,
     pub(crate) epoch: Epoch,
-    pub(crate) to: Holder,
-    pub(crate) cause: Cause,
-    /// When the signal started.
-    pub(crate) since: Instant,
+    pub(crate) step: Move,
 }
 
 impl LeaseMove {
     /// The command that moves the lease.
     pub(crate) fn action(&self, grounds: Option<Grounds>) -> Action {
-        let reason = Reason::lossy(&format!("{AUTOMATIC}{}", self.cause.text(self.protocol)));
-        Action::Handover { expected_epoch: self.epoch, to: self.to.clone(), reason, grounds }
+        let reason = self.step.reason(self.protocol);
+        Action::Handover { expected_epoch: self.epoch, to: self.step.to.clone(), reason, grounds }
     }
 }
 
@@ -74,37 +60,33 @@ pub(crate) struct CheckedKeys {
     /// Reported signatures without an approval, as far as this node knows.
     pub(crate) reported: Vec<ReportedSignature>,
     pub(crate) duplicates: Vec<DuplicateSigner>,
+    /// Keys whose decision needs a trial.
+    pub(crate) to_try: Vec<KeyId>,
 }
 
 impl CheckedKeys {
     /// The keys whose leases should move, whether or not a standby is ready.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = (KeyId, Cause)> {
-        let moves = self.lease_moves.iter().map(|lease_move| (lease_move.key, lease_move.cause));
+        let moves = self.lease_moves.iter().map(|lease_move| (lease_move.key, lease_move.step.cause));
         moves.chain(self.stuck_keys.iter().map(|stuck| (stuck.key, stuck.cause)))
     }
 
     /// Adds the result for other keys.
-    pub(crate) fn add(&mut self, Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates }: Self) {
+    pub(crate) fn add(
+        &mut self,
+        Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates, to_try }: Self,
+    ) {
         self.lease_moves.extend(lease_moves);
         self.stuck_keys.extend(stuck_keys);
         self.ended_alarms.extend(ended_alarms);
         self.reported.extend(reported);
         self.duplicates.extend(duplicates);
+        self.to_try.extend(to_try);
     }
 }
 
 #[derive(Debug, Default, PartialEq)]
-struct KeyMemory {
-    /// The part that decides about the lease.
-    known: Memory,
-    /// When this node applied the newest grant.
-    granted_at: Option<Instant>,
-    /// The newest approval at the first tick after that grant. `None`: there was no such tick yet.
-    granted_above: Option<Option<Position>>,
-    /// What prevented signatures or failovers at the last tick.
-    hindrance: Option<Hindrance>,
-    /// When the key was unfrozen, or its quarantine was lifted.
-    unfrozen_at: Option<Instant>,
+struct AlarmMemory {
     /// Since when a new key has waited for its first holder.
     installing_since: Option<Instant>,
     /// No standby was ready at the last tick.
@@ -115,39 +97,7 @@ struct KeyMemory {
     signed_unapproved: bool,
 }
 
-/// An operator prevents signatures or failovers. What the holder did not sign in that time must not count later.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Hindrance {
-    /// The key is frozen or quarantined.
-    Stopped,
-    /// Automatic failover is paused, for this key or for all.
-    Paused,
-}
-
-impl Hindrance {
-    fn of(state: &State, record: &KeyRecord) -> Option<Self> {
-        let of_all = state.book().settings().automation_paused();
-        match record.state {
-            KeyState::Active => record.automation_paused.as_ref().or(of_all).map(|_| Self::Paused),
-            KeyState::Frozen { .. } | KeyState::Quarantined { .. } | KeyState::Retired { .. } => {
-                Some(Self::Stopped)
-            }
-        }
-    }
-}
-
-impl KeyMemory {
-    /// Stores what prevents signatures or failovers now. When that ends, unsigned positions are counted from the start.
-    fn set_hindrance(&mut self, hindrance: Option<Hindrance>, now: Instant) {
-        let before = std::mem::replace(&mut self.hindrance, hindrance);
-        if before.is_some() && before != hindrance {
-            self.known.unsigned = None;
-        }
-        if before == Some(Hindrance::Stopped) && hindrance != before {
-            self.unfrozen_at = Some(now);
-        }
-    }
-
+impl AlarmMemory {
     /// `None`: the key has a holder, or should have one by now.
     fn installation_ends(&mut self, record: &KeyRecord, now: Instant) -> Option<Instant> {
         if !is_new_key(record) || record.policy.shared || record.holder.is_some() {
@@ -157,18 +107,14 @@ impl KeyMemory {
         let end = *self.installing_since.get_or_insert(now) + INSTALLATION_TIME;
         (now < end).then_some(end)
     }
-
-    fn is_empty(&self) -> bool {
-        // A pause matters only for unsigned positions.
-        *self == Self { hindrance: self.hindrance.filter(|it| *it == Hindrance::Paused), ..Self::default() }
-    }
 }
 
 /// What the failure detector remembers.
 #[derive(Debug, Default)]
 pub(crate) struct SignerHealth {
     pub(crate) attention: Attention,
-    keys: HashMap<KeyId, KeyMemory>,
+    pub(super) memories: Memories,
+    keys: HashMap<KeyId, AlarmMemory>,
     /// Keys with a proposed command. Each command is proposed once. A repetition would be harmless, because the command
     /// contains the expected state.
     in_flight: HashSet<KeyId>,
@@ -183,11 +129,12 @@ impl SignerHealth {
             let Some(record) = state.key(*key) else {
                 // The key was removed, so its alarms end.
                 self.keys.remove(key);
+                self.memories.lock().remove(key);
                 checked.ended_alarms.extend(AlarmKind::ALL.map(|kind| (*key, kind)));
                 continue;
             };
             if !self.in_flight.contains(key) {
-                self.check(view, state, (*key, record), &mut checked);
+                self.check(view, (*key, record), &mut checked);
             }
         }
         checked
@@ -198,35 +145,18 @@ impl SignerHealth {
         self.without_majority_at = Some(now);
     }
 
-    fn check(
-        &mut self,
-        view: &View<'_>,
-        state: &State,
-        (key, record): (KeyId, &KeyRecord),
-        checked: &mut CheckedKeys,
-    ) {
+    fn check(&mut self, view: &View<'_>, (key, record): (KeyId, &KeyRecord), checked: &mut CheckedKeys) {
         let mut memory = self.keys.remove(&key).unwrap_or_default();
-        let granted_above = memory
-            .granted_at
-            .and_then(|_| *memory.granted_above.get_or_insert_with(|| newest_approval(record)));
-        memory.set_hindrance(Hindrance::of(state, record), view.now);
-        let since = self.without_majority_at.max(memory.granted_at);
-        let since = since.map_or(view.watching_since, |since| since.max(view.watching_since));
-        let blame = Blame { granted_above, since, unfrozen_at: memory.unfrozen_at };
-        let known = &mut memory.known;
-        known.unsigned = unsigned(view, key, record, known.unsigned.take(), &blame);
-        known.unreported_since = view.unreported_since(key, record, known.unreported_since);
-        let awaits_first = view.awaits_first(key, record);
-        known.first_awaited_since = awaits_first.then(|| known.first_awaited_since.unwrap_or(view.now));
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
         let installed_by = memory.installation_ends(record, view.now);
         let protocol = record.chain.protocol();
-        let judged = view.decide(key, record, &memory.known);
+        let judged =
+            self.plan(&Facts { cluster_failed_at: self.without_majority_at, ..view.facts(key, record) });
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
             // A silent signer that then disconnects gets a new grace time. That ends no outage.
-            Decision::Keep => {
+            Decision::Keep(_) => {
                 let session = record.holder.as_ref().and_then(|holder| view.sessions.get(holder));
                 let is_absent = session.is_none_or(|session| !view.is_live(session));
                 memory.no_standby = had_no_standby && is_absent && judged.again_at.is_some();
@@ -234,8 +164,9 @@ impl SignerHealth {
             Decision::Wait { cause, until } => {
                 tracing::debug!(key = %record.name, %cause, wait = ?until - view.now, "failover waiting");
             }
-            Decision::Move { to, cause, since } => {
-                checked.lease_moves.push(LeaseMove { key, protocol, epoch: record.epoch, to, cause, since });
+            Decision::Measure { .. } => checked.to_try.push(key),
+            Decision::Move(step) => {
+                checked.lease_moves.push(LeaseMove { key, protocol, epoch: record.epoch, step });
             }
             Decision::NoCandidate { cause } => {
                 memory.no_standby = true;
@@ -254,7 +185,7 @@ impl SignerHealth {
         if let Some(again_at) = judged.again_at.or(installed_by) {
             self.attention.check(key, again_at);
         }
-        if !memory.is_empty() {
+        if memory != AlarmMemory::default() {
             self.keys.insert(key, memory);
         }
     }
@@ -281,43 +212,47 @@ impl SignerHealth {
     ) {
         // Skip approvals: they do not change signer health.
         if !matches!(command.action, Action::Approve { .. }) {
-            self.changed(settings, command, verdict, now);
+            self.change_memory(command.key, |memory| memory.apply(settings, &command.action, verdict, now));
             self.attention.check(command.key, now);
         }
     }
 
-    fn changed(&mut self, settings: &Failover, command: &Command, verdict: &Verdict, now: Instant) {
-        let Verdict::Granted(grant) = verdict else { return };
-        let memory = self.keys.entry(command.key).or_default();
-        (memory.granted_at, memory.granted_above, memory.known.unreported_since) = (Some(now), None, None);
-        let Action::Handover { reason, .. } = &command.action else { return };
-        if !reason.as_str().starts_with(AUTOMATIC) {
-            // After a failover by an operator, the next automatic one needs no backoff.
-            memory.known.history = None;
-        } else if let Some(previous) = &grant.previous {
-            let from = previous.signer.clone();
-            match &mut memory.known.history {
-                Some(history) => history.moved(settings, from, now),
-                None => memory.known.history = Some(History::first(from, now)),
-            }
+    fn plan(&self, facts: &Facts<'_>) -> Plan {
+        self.change_memory(facts.key, |memory| {
+            memory.observe(facts);
+            plan(facts, memory)
+        })
+    }
+
+    /// Most keys have nothing to remember, and need no room.
+    pub(super) fn change_memory<T>(&self, key: KeyId, change: impl FnOnce(&mut Memory) -> T) -> T {
+        let mut memories = self.memories.lock();
+        if let Some(memory) = memories.get_mut(&key) {
+            return change(memory);
         }
+
+        let mut memory = Memory::default();
+        let result = change(&mut memory);
+        if !memory.is_empty() {
+            memories.insert(key, memory);
+        }
+        result
     }
 
     /// Removes data that has no effect any more.
-    pub(crate) fn forget(&mut self, settings: &Failover, now: Instant) {
-        self.keys.retain(|_, memory| {
-            memory.known.history.take_if(|history| history.is_over(settings, now));
+    pub(crate) fn forget(&mut self, now: Instant) {
+        self.memories.lock().retain(|_, memory| {
+            memory.forget_old(now);
             !memory.is_empty()
         });
     }
 
     /// This node is no longer the leader. It keeps the history of failovers, and removes its other data.
     pub(crate) fn stop_leading(&mut self) {
+        self.memories.lock().values_mut().for_each(Memory::stop_leading);
         self.keys.retain(|_, memory| {
-            memory.known = Memory { history: memory.known.history.take(), ..Memory::default() };
-            (memory.hindrance, memory.unfrozen_at) = (None, None);
-            (memory.no_standby, memory.signed_unapproved, memory.has_duplicate) = (false, false, false);
-            !memory.is_empty()
+            *memory = AlarmMemory { installing_since: memory.installing_since, ..AlarmMemory::default() };
+            memory.installing_since.is_some()
         });
     }
 }
@@ -328,7 +263,7 @@ fn check_approvals(
     view: &View<'_>,
     key: KeyId,
     record: &KeyRecord,
-    memory: &mut KeyMemory,
+    memory: &mut AlarmMemory,
     checked: &mut CheckedKeys,
 ) {
     let is_retired = matches!(record.state, KeyState::Retired { .. });
@@ -347,7 +282,7 @@ fn check_duplicates(
     view: &View<'_>,
     key: KeyId,
     record: &KeyRecord,
-    memory: &mut KeyMemory,
+    memory: &mut AlarmMemory,
     checked: &mut CheckedKeys,
 ) {
     let silence = Duration::from_millis(view.settings.heartbeat_timeout_ms);

@@ -1,8 +1,8 @@
 //! What a node remembers from the log, and how that affects the next tick.
 
 use super::AlarmKind;
-use super::cause::Cause;
-use super::detector::View;
+use super::Cause;
+use super::View;
 use super::signer_health::{CheckedKeys, SignerHealth};
 use super::testing::{World, holder, position, report};
 use crate::sessions::KeyReport;
@@ -84,20 +84,15 @@ impl Node {
         let keys = [self.key];
         let world = &self.world;
         world.sessions.read(|sessions| {
-            let view = View {
-                sessions,
-                settings: &world.settings,
-                in_maintenance: Vec::new(),
-                now: world.at(at_ms),
-                watching_since: world.watching_since,
-            };
+            let view = View::new(sessions, &world.settings, &self.state, world.at(at_ms));
+            let view = View { watching_since: world.watching_since, ..view };
             self.health.tick(&view, &self.state, &keys)
         })
     }
 }
 
 fn moves(found: &CheckedKeys) -> Vec<(String, Cause)> {
-    found.lease_moves.iter().map(|step| (step.to.to_string(), step.cause)).collect()
+    found.lease_moves.iter().map(|it| (it.step.to.to_string(), it.step.cause)).collect()
 }
 
 /// A follower that becomes the leader knows how often the lease moved under earlier leaders.
@@ -257,7 +252,7 @@ fn a_request_from_before_the_grant_moves_the_lease_only_once() {
                 node.hear(signer, at_ms, KeyReport { asked, ..report(None) });
             }
             for moved in node.tick(at_ms).lease_moves {
-                node.hand_over(at_ms, &moved.to, "automatic: stalled");
+                node.hand_over(at_ms, &moved.step.to, "automatic: stalled");
                 count += 1;
             }
         }

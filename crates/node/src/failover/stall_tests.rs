@@ -1,6 +1,6 @@
 //! Holders that do not sign requested positions.
 
-use super::cause::Cause;
+use super::Cause;
 use super::testing::{Plain, World, holder, moves, position, record, report};
 use crate::sessions::KeyReport;
 use interlock_core::Epoch;
@@ -100,7 +100,8 @@ fn an_approval_that_was_never_used_hides_nothing() {
 #[test]
 fn what_was_approved_before_the_grant_or_lies_below_the_floor_does_not_count() {
     let mut world = world();
-    world.blame.granted_above = Some(position(10));
+    world.lost_by("beta", 0);
+    world.tick(0, &record(Some(holder("alpha", 1)), Some(10)));
     assert_eq!(run(&mut world, 100, 3000, signed(9), asking(10)), Plain::Keep);
     assert_eq!(run(&mut world, 3100, 4300, signed(9), asking(11)), Plain::Keep);
     assert_eq!(run(&mut world, 4400, 4400, signed(9), asking(11)), moves(holder("beta", 1), Cause::Stalled));
@@ -112,10 +113,10 @@ fn what_was_approved_before_the_grant_or_lies_below_the_floor_does_not_count() {
     watermark.floor_height = 17;
     world.hear(&holder("beta", 1), 100, asking(17));
     assert_eq!(world.tick(100, &floored), Plain::Keep);
-    assert_eq!(world.unsigned, None);
+    assert_eq!(world.judge(100, &floored).again_at, None);
     world.hear(&holder("beta", 1), 200, asking(18));
     world.tick(200, &floored);
-    assert!(world.unsigned.is_some());
+    assert!(world.judge(200, &floored).again_at.is_some());
 }
 
 #[test]
@@ -152,7 +153,6 @@ fn only_a_fit_standby_can_accuse_and_only_one_that_is_asked_can_take_over() {
     let mut world = world();
     let behind = KeyReport { catching_up: true, ..asking(10) };
     assert_eq!(run(&mut world, 100, 5000, signed(9), behind), Plain::Keep);
-    world.unsigned = None;
     assert_eq!(run(&mut world, 5100, 6300, signed(9), asking(10)), Plain::Keep);
     // Its validator node is now behind the position that it requested before.
     assert_eq!(run(&mut world, 6400, 6400, signed(9), asking(9)), Plain::Keep);
@@ -185,7 +185,7 @@ fn a_request_of_before_this_leader_watched_is_held_against_nobody() {
     world.watching_since = world.at(5060);
     let asked = KeyReport { waiting: None, ..asking(11) };
     assert_eq!(run(&mut world, 5100, 9000, unsaid, asked), Plain::Keep, "another leader heard it");
-    let asked = KeyReport { waiting: None, ..asking(12) };
+    let asked = asking(12);
     assert_eq!(run(&mut world, 9100, 10_300, unsaid, asked), Plain::Keep);
     assert_eq!(run(&mut world, 10_400, 10_400, unsaid, asked), moves(holder("beta", 1), Cause::Stalled));
 }

@@ -1,8 +1,9 @@
 //! Many sessions that are lost together.
 
-use super::suspicion::{Response, Suspicion, dropped_together};
+use super::suspicion::dropped_together;
 use super::testing::{World, holder, report};
 use crate::config::Failover;
+use interlock_planner::leader::{Response, Suspicion};
 
 const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
@@ -66,7 +67,7 @@ fn a_leader_doubts_itself_once_and_then_judges() {
     let mut suspicion = Suspicion::default();
     let mut respond = |at_ms| {
         let leading_since = world.at(0);
-        world.sessions.read(|table| suspicion.respond(table, &world.settings, leading_since, world.at(at_ms)))
+        suspicion.respond(dropped(&world, at_ms), &world.settings, leading_since, world.at(at_ms))
     };
     assert_eq!(respond(10_100), Response::TransferLeadership);
     assert_eq!((respond(10_120), respond(11_099)), (Response::Wait, Response::Wait));
@@ -93,7 +94,7 @@ fn who_has_just_been_elected_or_cannot_yield_judges() {
     close(&world, &["alpha", "beta"], 10_000);
     let mut suspicion = Suspicion::default();
     let respond = |suspicion: &mut Suspicion, settings: &Failover, since, at_ms| {
-        world.sessions.read(|table| suspicion.respond(table, settings, world.at(since), world.at(at_ms)))
+        suspicion.respond(dropped(&world, at_ms), settings, world.at(since), world.at(at_ms))
     };
     assert_eq!(
         respond(&mut suspicion, &world.settings, 9_500, 10_100),

@@ -1,10 +1,7 @@
 //! A key with its signers, and a clock that only the test changes.
 
-use super::backoff::History;
-use super::cause::Cause;
-use super::detector::{Decision, Judgement, Memory, View};
-use super::stall::{Blame, Unsigned, unsigned};
 use super::tick::ReadState;
+use super::{Cause, View};
 use crate::config::Failover;
 use crate::sessions::{KeyReport, Sessions, Table};
 use interlock_core::cometbft::{
@@ -17,6 +14,8 @@ use interlock_core::{
     Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent,
     KeyId, KeyName, KeyRecord, KeyState, NodeName, Policy, PublicKey, Reason, SignerId, State,
 };
+use interlock_core::{Grant, Verdict};
+use interlock_planner::lease::{Decision, Memory, Move, Plan, plan};
 use std::time::{Duration, Instant};
 
 pub(crate) const KEY: KeyId = KeyId([7; 32]);
@@ -96,9 +95,9 @@ pub(crate) enum Plain {
 impl From<Decision> for Plain {
     fn from(decision: Decision) -> Self {
         match decision {
-            Decision::Keep => Self::Keep,
-            Decision::Wait { cause, .. } => Self::Wait(cause),
-            Decision::Move { to, cause, .. } => Self::Move(to, cause),
+            Decision::Keep(_) => Self::Keep,
+            Decision::Wait { cause, .. } | Decision::Measure { cause } => Self::Wait(cause),
+            Decision::Move(Move { to, cause, .. }) => Self::Move(to, cause),
             Decision::NoCandidate { cause } => Self::NoCandidate(cause),
         }
     }
@@ -110,9 +109,7 @@ pub(crate) struct World {
     pub(crate) settings: Failover,
     pub(crate) start: Instant,
     pub(crate) watching_since: Instant,
-    pub(crate) history: Option<History>,
-    pub(crate) unsigned: Option<Unsigned>,
-    pub(crate) blame: Blame,
+    pub(crate) memory: Memory,
 }
 
 impl World {
@@ -123,9 +120,7 @@ impl World {
             settings: Failover::default(),
             start,
             watching_since: start,
-            history: None,
-            unsigned: None,
-            blame: Blame { granted_above: None, since: start, unfrozen_at: None },
+            memory: Memory::default(),
         }
     }
 
@@ -148,25 +143,30 @@ impl World {
         self.judge(at_ms, record).decision.into()
     }
 
-    pub(crate) fn judge(&self, at_ms: u64, record: &KeyRecord) -> Judgement {
-        self.sessions.read(|sessions| {
-            let (history, unsigned) = (self.history.clone(), self.unsigned.clone());
-            let memory = Memory { history, unsigned, ..Memory::default() };
-            self.view(sessions, at_ms).decide(KEY, record, &memory)
-        })
+    pub(crate) fn judge(&self, at_ms: u64, record: &KeyRecord) -> Plan {
+        self.sessions.read(|sessions| plan(&self.view(sessions, at_ms).facts(KEY, record), &self.memory))
     }
 
     pub(crate) fn view<'a>(&'a self, sessions: &'a Table, at_ms: u64) -> View<'a> {
-        let (settings, now, watching_since) = (&self.settings, self.at(at_ms), self.watching_since);
-        View { sessions, settings, in_maintenance: Vec::new(), now, watching_since }
+        let view = View::new(sessions, &self.settings, &State::genesis(CLUSTER), self.at(at_ms));
+        View { watching_since: self.watching_since, ..view }
+    }
+
+    /// The log says that this signer lost the lease in an automatic failover.
+    pub(crate) fn lost_by(&mut self, signer: &str, at_ms: u64) {
+        let to = holder("other", 1);
+        let grant = Grant { holder: to.clone(), epoch: Epoch(1), previous: Some(holder(signer, 1)) };
+        let reason = reason("automatic: heartbeats missed");
+        let action = Action::Handover { expected_epoch: Epoch(0), to, reason, grounds: None };
+        let now = self.at(at_ms);
+        self.memory.apply(&self.settings, &action, &Verdict::Granted(grant), now);
     }
 
     /// The decision of one tick in a series. It uses the result of the last one.
     pub(crate) fn tick(&mut self, at_ms: u64, record: &KeyRecord) -> Plain {
-        let before = self.unsigned.take();
-        let blame = Blame { since: self.blame.since.max(self.watching_since), ..self.blame };
-        self.unsigned =
-            self.sessions.read(|sessions| unsigned(&self.view(sessions, at_ms), KEY, record, before, &blame));
+        let mut memory = std::mem::take(&mut self.memory);
+        self.sessions.read(|sessions| memory.observe(&self.view(sessions, at_ms).facts(KEY, record)));
+        self.memory = memory;
         self.decide(at_ms, record)
     }
 }

@@ -5,26 +5,25 @@
 //! may be disconnected. It also respects planned failovers and pauses by operators.
 
 use crate::config::Failover;
+use crate::failover::Cause;
+use crate::failover::View;
 use crate::failover::attention::Attention;
 use crate::failover::blocked::BlockedMoves;
-use crate::failover::cause::Cause;
-use crate::failover::detector::View;
 use crate::failover::drain::Drains;
 use crate::failover::overrun::is_running;
 use crate::failover::signer_health::{CheckedKeys, SignerHealth};
-use crate::failover::suspicion::{Response, Suspicion};
-use crate::failover::watch::{TICK, Watch};
+use crate::failover::suspicion::dropped_together;
+use crate::failover::watch::Watch;
 use crate::failover::{AlarmKind, Alarms};
 use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{KeyId, KeyRecord, KeyState, State, identity};
+use interlock_planner::SlowParts;
+use interlock_planner::leader::{Response, Suspicion};
+use interlock_planner::times::{BLOCKED_AGAIN, ROUND, TICK};
 use interlock_store::StateHandle;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-
-/// Pause before a lease is checked again that may not move now.
-const BLOCKED_AGAIN: Duration = Duration::from_millis(200);
-const FORGET_EVERY: Duration = Duration::from_secs(10);
 
 /// Reads the state of the keys. It may change between two reads.
 pub(super) trait ReadState {
@@ -68,6 +67,7 @@ pub(super) struct Decisions {
 pub(super) struct Detector {
     pub(super) settings: Failover,
     pub(super) health: SignerHealth,
+    pub(super) slow_parts: SlowParts,
     watch: Watch,
     suspicion: Suspicion,
     blocked_moves: BlockedMoves,
@@ -80,6 +80,7 @@ impl Detector {
         Self {
             settings,
             health: SignerHealth::default(),
+            slow_parts: SlowParts::default(),
             watch: Watch::new(now),
             suspicion: Suspicion::default(),
             blocked_moves: BlockedMoves::default(),
@@ -105,9 +106,9 @@ impl Detector {
     pub(super) async fn tick<S: ReadState>(&mut self, input: &TickInput<'_, S>, now: Instant) -> Decisions {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         let news = input.sessions.take_news(now, timeout);
-        if now.saturating_duration_since(self.forgot_at) >= FORGET_EVERY {
+        if now.saturating_duration_since(self.forgot_at) >= ROUND {
             self.forgot_at = now;
-            self.health.forget(&self.settings, now);
+            self.health.forget(now);
             self.blocked_moves.forget_old(now);
         }
         let Some(watching_since) = self.watch.tick(input.is_leader, now) else {
@@ -186,8 +187,9 @@ impl Detector {
             let (settings, health) = (&self.settings, &mut self.health);
             let checked = input.sessions.read(|sessions| {
                 input.state.read_state(|state| {
-                    let in_maintenance = state.book().settings().in_maintenance().to_vec();
-                    let view = View { sessions, settings, in_maintenance, now, watching_since };
+                    let slow_parts = self.slow_parts.clone();
+                    let view =
+                        View { slow_parts, watching_since, ..View::new(sessions, settings, state, now) };
                     health.tick(&view, state, &keys)
                 })
             });
@@ -217,13 +219,13 @@ impl Detector {
         }
         let Some(leading_since) = self.leading_since else { return false };
 
-        let (suspicion, settings) = (&mut self.suspicion, &self.settings);
-        let response = sessions.read(|table| suspicion.respond(table, settings, leading_since, now));
+        let are_lost = sessions.read(|table| dropped_together(table, &self.settings, now));
+        let response = self.suspicion.respond(are_lost, &self.settings, leading_since, now);
         if response == Response::ReplaceHolders {
             return false;
         }
         uncertain.into_iter().for_each(|key| self.health.attention.check(key, now + TICK));
-        checked.lease_moves.retain(|lease_move| !lease_move.cause.may_be_leader_fault());
+        checked.lease_moves.retain(|lease_move| !lease_move.step.cause.may_be_leader_fault());
         checked.stuck_keys.retain(|stuck| !stuck.cause.may_be_leader_fault());
         response == Response::TransferLeadership
     }
@@ -237,7 +239,7 @@ impl Detector {
         now: Instant,
     ) {
         for (number, lease_move) in std::mem::take(&mut checked.lease_moves).into_iter().enumerate() {
-            let may_move = self.may_move(input, lease_move.key, lease_move.cause, now);
+            let may_move = self.may_move(input, lease_move.key, lease_move.step.cause, now);
             checked.lease_moves.extend(may_move.then_some(lease_move));
             give_way(number).await;
         }

@@ -1,6 +1,6 @@
 //! Whole looks of the failure detector at several keys, one every 100 ms.
 
-use super::cause::Cause;
+use super::Cause;
 use super::drain::Drains;
 use super::testing::{
     CLUSTER, World, acquire, add_key, command, freeze, holder, position, raise_rules, reason, report,
@@ -131,7 +131,7 @@ impl Node {
         let mut moves = Vec::new();
         for _ in 0..span_ms / STEP_MS {
             let decided = self.tick().await;
-            moves.extend(decided.checked.lease_moves.iter().map(|step| (self.number(step.key), step.cause)));
+            moves.extend(decided.checked.lease_moves.iter().map(|it| (self.number(it.key), it.step.cause)));
         }
         moves.sort_unstable();
         moves
@@ -224,7 +224,7 @@ async fn a_request_right_after_an_unfreeze_does_not_count_against_the_holder() {
     node.moves_within(400).await;
     node.says(beta(), report(Some(10)));
     assert_eq!(node.moves_within(3_000).await, []);
-    node.says(beta(), report(Some(11)));
+    node.says(beta(), KeyReport { waiting: report(Some(11)).asked, ..report(Some(11)) });
     assert_eq!(node.moves_within(1_400).await, [(0, Cause::Stalled)]);
 }
 
@@ -274,7 +274,7 @@ async fn sessions_that_end_together_delay_only_the_leases_of_lost_holders() {
         }
         node.ends(&alpha());
         let decided = node.tick().await;
-        let causes: Vec<Cause> = decided.checked.lease_moves.iter().map(|step| step.cause).collect();
+        let causes: Vec<Cause> = decided.checked.lease_moves.iter().map(|it| it.step.cause).collect();
         assert_eq!((decided.transfer_leadership, causes), (true, vec![Cause::NoHolder]));
         if transfer_fails {
             node.detector.transfer_failed(node.world.at(node.now_ms));

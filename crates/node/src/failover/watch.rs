@@ -4,19 +4,8 @@
 //! replaces any holder. It may do so only from time to time, because a leader that is always slow must still replace a
 //! dead signer.
 
-use std::time::{Duration, Instant};
-
-/// Pause before something is looked at again that may change without a message.
-pub(crate) const TICK: Duration = Duration::from_millis(20);
-/// Longest pause between two ticks of a leader with connected signers. It looks earlier if something changes or a time
-/// limit ends. It must be short, because a stop of the process during this pause is not noticed.
-const LEADER_PAUSE: Duration = Duration::from_millis(100);
-/// Longest pause between two ticks of another node. It only reads what was applied, before the channel is full.
-const OTHER_PAUSE: Duration = Duration::from_millis(500);
-/// If a tick is later than planned by more than this, the process itself was stopped for a while.
-const STALL: Duration = Duration::from_millis(250);
-/// Shortest time between two restarts of the observation.
-const RESTART_AGAIN: Duration = Duration::from_secs(10);
+use interlock_planner::times::{LEADER_PAUSE, OTHER_PAUSE, OWN_STALL, ROUND};
+use std::time::Instant;
 
 #[derive(Debug)]
 pub(crate) struct Watch {
@@ -40,14 +29,13 @@ impl Watch {
 
     /// Call this at each tick. Returns since when missing heartbeats count. `None`: this node is not the leader.
     pub(crate) fn tick(&mut self, is_leader: bool, now: Instant) -> Option<Instant> {
-        let paused = now.saturating_duration_since(self.planned) > STALL;
+        let paused = now.saturating_duration_since(self.planned) > OWN_STALL;
         self.planned = now;
         if !is_leader {
             self.since = None;
             return None;
         }
-        let may_restart =
-            self.restarted_at.is_none_or(|at| now.saturating_duration_since(at) >= RESTART_AGAIN);
+        let may_restart = self.restarted_at.is_none_or(|at| now.saturating_duration_since(at) >= ROUND);
         if paused && may_restart {
             self.restarted_at = Some(now);
             self.since = Some(now);
@@ -59,6 +47,7 @@ impl Watch {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::time::Duration;
 
     #[test]
     fn without_news_the_next_tick_is_at_the_next_time_limit() {

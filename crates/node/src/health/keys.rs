@@ -4,12 +4,13 @@ use super::Monitor;
 use super::alarms::merge;
 use super::witnessed::chain_facts;
 use crate::failover::AlarmKind;
-use crate::failover::detector::View;
+use crate::failover::View;
 use crate::sessions::{Session, of_signer};
-use interlock_core::{Holder, KeyId, KeyRecord, Position, Protocol, SignerId};
+use interlock_core::{Holder, KeyId, Position, Protocol, SignerId};
 use interlock_health::{
     KeyFacts, KeyHealth, KeyHistory, Link, Problem, Signature, SignerFacts, Subject, Viewpoint,
 };
+use interlock_planner::lease::Facts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -63,9 +64,7 @@ impl<'a> KeyLook<'a> {
             .is_some_and(|(last, _)| last.viewpoint == Viewpoint::Leader);
         sessions.read(|sessions| {
             cluster.state.read(|applied| {
-                let in_maintenance = applied.state.book().settings().in_maintenance().to_vec();
-                let view = View { sessions, settings, in_maintenance, now, watching_since: now };
-                let is_all_paused = applied.state.book().settings().automation_paused().is_some();
+                let view = View::new(sessions, settings, &applied.state, now);
                 let rules = applied.state.rule_version();
                 let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
                 let witnesses = self.monitor.memory.witnesses.lock();
@@ -73,12 +72,12 @@ impl<'a> KeyLook<'a> {
                 for (key, record) in keys.iter().filter_map(|key| Some((*key, applied.state.key(*key)?))) {
                     let is_other =
                         |name: &&SignerId| record.holder.as_ref().is_none_or(|it| it.signer != **name);
+                    let lease = view.facts(key, record);
                     others.clear();
                     others.extend(
-                        record.signers.iter().filter(is_other).map(|name| other(&view, key, record, name)),
+                        record.signers.iter().filter(is_other).map(|name| other(&view, &lease, name)),
                     );
-                    let facts =
-                        KeyFacts { is_all_paused, others: &others, ..self.facts(&view, key, record, rules) };
+                    let facts = KeyFacts { others: &others, ..self.facts(&view, &lease, rules) };
                     let history = histories.entry(key).or_insert_with(|| {
                         let is_added = knew_all_keys && record.chain.protocol() == Protocol::Cometbft;
                         if is_added { KeyHistory::of_added_key(now) } else { KeyHistory::default() }
@@ -101,7 +100,8 @@ impl<'a> KeyLook<'a> {
         });
     }
 
-    fn facts<'b>(&'b self, view: &View<'b>, key: KeyId, record: &'b KeyRecord, rules: u32) -> KeyFacts<'b> {
+    fn facts<'b>(&'b self, view: &View<'b>, lease: &Facts<'b>, rules: u32) -> KeyFacts<'b> {
+        let Facts { key, record, .. } = *lease;
         let holder = record.holder.as_ref();
         let mut facts = KeyFacts {
             key,
@@ -109,9 +109,9 @@ impl<'a> KeyLook<'a> {
             duplicate: None,
             viewpoint: self.viewpoint,
             rules,
-            is_all_paused: false,
+            is_all_paused: view.is_all_paused,
             holder: holder.map(|holder| SignerFacts {
-                is_ready: view.ready_process(key, record, &holder.signer, None).is_some(),
+                is_ready: lease.ready_process(&holder.signer).is_some(),
                 ..signer(view, key, &holder.signer, view.sessions.get(holder))
             }),
             others: &[],
@@ -158,8 +158,9 @@ impl<'a> KeyLook<'a> {
 }
 
 /// A signer that is not the holder. Of several processes, the best one counts.
-fn other<'a>(view: &View<'a>, key: KeyId, record: &KeyRecord, name: &'a SignerId) -> SignerFacts<'a> {
-    let ready = view.ready_process(key, record, name, None).map(|(_, session)| session);
+fn other<'a>(view: &View<'a>, lease: &Facts<'_>, name: &'a SignerId) -> SignerFacts<'a> {
+    let key = lease.key;
+    let ready = lease.ready_process(name).and_then(|process| view.sessions.get(process.id));
     let sessions = of_signer(view.sessions, name).map(|(_, session)| session);
     // A process without the key may serve other keys. It counts only if it replaced the last one with the key.
     let rank = |session: &&Session| match session.keys.contains_key(&key) {

@@ -8,7 +8,6 @@ mod disk_probe;
 mod keys;
 mod members;
 mod processes;
-pub(crate) mod slow_parts;
 #[cfg(test)]
 mod tests;
 pub(crate) mod witnessed;
@@ -73,7 +72,6 @@ pub(crate) struct Memory {
     /// Lock it after the sessions and the state.
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
     pub(crate) witnesses: witnessed::Witnesses,
-    pub(crate) slow_parts: Mutex<slow_parts::SlowParts>,
     /// What only this node knows about itself, from its last look.
     own_problems: Mutex<Vec<Problem>>,
     /// Only one look runs at a time.
@@ -182,7 +180,7 @@ impl Monitor {
                 .read(|applied| Some(assess_upkeep(applied.state.trail()?, unix_ms()?)))
                 .unwrap_or_default(),
         );
-        others.extend(self.memory.slow_parts.lock().problems(now));
+        others.extend(self.findings.slow_parts.lock().problems(now));
         let mut found = keys.problems(others, &mut looks.first_seen, now);
         link_causes(&mut found, &sites);
         let is_lasting =

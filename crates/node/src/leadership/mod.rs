@@ -15,30 +15,27 @@ use crate::membership::{behind, listed, silence};
 use agents::AgentReports;
 use interlock_core::KeyId;
 use interlock_host::Mutex;
+use interlock_planner::leader::{Memory, Sign};
+use interlock_planner::times::TICK;
 use interlock_proto::millis;
 use interlock_store::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::WaitError;
 use openraft::{RaftMetrics, ServerState};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 /// A voter that lacks more entries than this does not get the leadership, because no proposal is possible while it
 /// fetches them.
 const BEHIND_ENTRIES_MAX: u64 = 200;
-/// Pause before voters that are not ready are checked again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// The last answer of the new leader may be at most this old, in heartbeat intervals.
 const SILENT_HEARTBEATS_MAX: u32 = 4;
 /// A transfer has failed after this many of the longest election timeouts. The voters start an election after at most
 /// two.
 const TRANSFER_TIMEOUTS: u32 = 3;
-/// A node that was slow is no candidate for this long. So one that is slow every other minute stays a follower.
-const SLOW_FOR: Duration = Duration::from_mins(10);
 
 /// Why the transfer failed, or may have failed. Nothing was done, except after `NotTaken` and `Stopped`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -84,9 +81,9 @@ pub(crate) struct Leadership {
     raft: Raft,
     /// A running transfer has the only permit.
     turn: Arc<Semaphore>,
-    transferred_at: Arc<Mutex<Option<Instant>>>,
-    /// When each node was last found slow.
-    slow_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
+    memory: Arc<Mutex<Memory>>,
+    /// Wakes the planner.
+    pub(crate) news: Arc<Notify>,
     agents: Arc<Mutex<AgentReports>>,
 }
 
@@ -95,20 +92,26 @@ impl Leadership {
         Self {
             raft,
             turn: Arc::new(Semaphore::new(1)),
-            transferred_at: Arc::default(),
-            slow_at: Arc::default(),
+            memory: Arc::default(),
+            news: Arc::default(),
             agents: Arc::default(),
         }
     }
 
     /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
     pub(crate) fn note_transfer(&self) {
-        *self.transferred_at.lock() = Some(Instant::now());
+        self.memory().record_transfer(Instant::now().into_std());
     }
 
-    /// When a leader last transferred its leadership. `None`: not since this process started.
-    pub(crate) fn last_transfer(&self) -> Option<std::time::Instant> {
-        self.transferred_at.lock().map(Instant::into_std)
+    /// What the planner remembers. Take no other lock while you hold it.
+    pub(crate) fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock()
+    }
+
+    /// Tells the planner that another node may be a better leader.
+    pub(crate) fn report(&self, sign: Sign) {
+        self.memory().record_sign(sign);
+        self.news.notify_one();
     }
 
     /// Whether a transfer is running. Then this node proposes nothing. It may also be the last to know the new leader,
@@ -118,12 +121,12 @@ impl Leadership {
     }
 
     pub(crate) fn record_slow(&self, node_id: u64) {
-        self.slow_at.lock().insert(node_id, Instant::now());
+        self.memory().record_slow(node_id, Instant::now().into_std());
     }
 
     /// Whether a node was slow lately.
     pub(crate) fn was_slow(&self, node_id: u64) -> bool {
-        self.slow_at.lock().get(&node_id).is_some_and(|at| at.elapsed() < SLOW_FOR)
+        self.memory().was_slow(node_id, Instant::now().into_std())
     }
 
     /// Records which nodes the holder of an identity lease does not reach.
@@ -163,7 +166,7 @@ impl Leadership {
                 Err(TransferError::NoCandidate | TransferError::NotReady { .. })
                     if Instant::now() < until =>
                 {
-                    tokio::time::sleep(LOOK_AGAIN).await;
+                    tokio::time::sleep(TICK).await;
                 }
                 chosen => return self.give_to(chosen?, metrics.current_term).await,
             }

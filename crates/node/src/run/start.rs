@@ -5,10 +5,9 @@ use crate::admission::Port;
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, Format, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
-use crate::failover::{self, Driver, Findings};
+use crate::failover::{self, Findings};
 use crate::health::{DiskProbe, Memory, Monitor};
 use crate::http::{self, Site};
-use crate::leader_follows::{self, Follower};
 use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
 use crate::proposer::applied_log;
@@ -20,11 +19,11 @@ use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
 use crate::service::{PeerService, Shared, describe, raise_once, raise_to};
-use crate::slow::{self, KeyTrials};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
 use crate::trail::Recorder;
+use crate::trials::{self, KeyTrials};
 use crate::webhook::{self, Connection};
 use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
@@ -186,7 +185,7 @@ pub async fn start_on(
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
-/// rule version, log of approvals, alarms, and the region of the lease holders.
+/// rule version, log of approvals, alarms, and the place of the leader.
 fn start_observers(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
@@ -203,15 +202,10 @@ fn start_observers(
     let counting = metrics::follow_leader(Arc::clone(&health.metrics), shared.roles.clone());
     tasks.spawn(until(stopping.clone(), counting));
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
-    let driver = Driver {
-        cluster: Arc::clone(cluster),
-        sessions: Arc::clone(&shared.sessions),
-        proposer: shared.proposer.clone(),
-        findings: Arc::clone(findings),
-        drains: Arc::clone(&shared.drains),
-        seeker: Arc::clone(&shared.seeker),
-    };
-    tasks.spawn(until(stopping.clone(), failover::run(driver, config.failover.clone())));
+    tasks.spawn(until(
+        stopping.clone(),
+        failover::run(Arc::clone(&shared.executor), Arc::clone(&shared.peers)),
+    ));
     tasks.spawn(until(stopping.clone(), Arc::clone(health).run()));
     let recorder = Recorder { health: Arc::clone(health), proposer: shared.proposer.clone() };
     tasks.spawn(until(stopping.clone(), recorder.run()));
@@ -234,15 +228,9 @@ fn start_observers(
         };
         tasks.spawn(until(stopping.clone(), posting));
     }
-    if config.leader_follows_lease {
-        let follower = Follower {
-            seeker: Arc::clone(&shared.seeker),
-            drains: Arc::clone(&shared.drains),
-            region: shared.region.clone(),
-            settings: config.leader_follows,
-        };
-        tasks.spawn(until(stopping.clone(), leader_follows::run(follower)));
-    }
+    let follows = config.leader_follows_lease.then_some(config.leader_follows);
+    let placing = failover::place_leader(Arc::clone(&shared.surveyor), shared.region.clone(), follows);
+    tasks.spawn(until(stopping.clone(), placing));
 }
 
 /// Starts the HTTP servers and the tasks that collect data for the status page, if there is a port for them.
@@ -339,12 +327,8 @@ fn start_raft_tasks(
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), limit_log(raft.clone(), log, storage)));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));
-    let keys = KeyTrials {
-        health: Arc::clone(&shared.health),
-        proposer: shared.proposer.clone(),
-        drains: Arc::clone(&shared.drains),
-    };
-    tasks.spawn(until(stopping.clone(), slow::run(shared.node_trials(network.clone()), keys)));
+    let keys = KeyTrials { health: Arc::clone(&shared.health), executor: Arc::clone(&shared.executor) };
+    tasks.spawn(until(stopping.clone(), trials::run(shared.node_trials(network.clone()), keys)));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));
 }
 

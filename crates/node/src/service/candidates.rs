@@ -1,18 +1,18 @@
 //! Chooses the new holder for a failover by an operator, and explains why the other signers are not chosen.
 
-use crate::failover::detector::View;
+use crate::failover::View;
 use crate::service::Shared;
 use crate::service::operator::invalid;
-use crate::sessions::{KeyHealth, Session, Table};
+use crate::sessions::{KeyHealth, Session};
 use interlock_core::{Holder, KeyId, KeyRecord, SignerId};
+use interlock_planner::lease::{Facts, Memory, Standby, needs_force, rank};
 use interlock_proto::v1;
-use std::time::Instant;
 use tonic::Status;
 
 /// If a signer serves other keys but not this one, this many of them are named.
 const OTHER_KEYS_NAMED: usize = 3;
 
-/// The new holder: the requested signer, or else the first one that is ready. With `force`, any connected signer of the
+/// The new holder: the requested signer, or else the best standby. With `force`, any connected signer of the
 /// key qualifies.
 pub(super) fn choose(
     shared: &Shared,
@@ -21,8 +21,7 @@ pub(super) fn choose(
     record: &KeyRecord,
 ) -> Result<Holder, Status> {
     let named = request.to.as_deref().map(SignerId::parse).transpose().map_err(invalid)?;
-    shared.sessions.read(|sessions| {
-        let choice = Choice { view: view(shared, sessions), key, record, force: request.force };
+    with_choice(shared, (key, record), request.force, |choice| {
         named.map_or_else(|| choice.best(), |signer| choice.named(&signer))
     })
 }
@@ -37,19 +36,11 @@ pub(super) fn holds_already(
 ) -> Option<Holder> {
     let holder =
         record.holder.as_ref().filter(|holder| Some(holder.signer.as_str()) == request.to.as_deref())?;
-    shared.sessions.read(|sessions| {
-        let choice = Choice { view: view(shared, sessions), key, record, force: request.force };
+    with_choice(shared, (key, record), request.force, |choice| {
         let is_reachable = choice.view.processes(&holder.signer).any(|(process, _)| process == holder);
         let is_forced_on = request.force && choice.connected(&holder.signer).is_some();
         (is_reachable && !is_forced_on).then(|| holder.clone())
     })
-}
-
-fn view<'a>(shared: &'a Shared, sessions: &'a Table) -> View<'a> {
-    let (settings, watching_since) = (&shared.settings, shared.started_at);
-    let in_maintenance =
-        shared.state.read(|applied| applied.state.book().settings().in_maintenance().to_vec());
-    View { sessions, settings, in_maintenance, now: Instant::now(), watching_since }
 }
 
 /// Fails if the chosen process no longer has an open session.
@@ -59,30 +50,64 @@ pub(super) fn check_still_there(
     record: &KeyRecord,
     to: &Holder,
 ) -> Result<(), Status> {
-    shared.sessions.read(|sessions| {
-        if sessions.get(to).is_some_and(|session| session.closed_at.is_none()) {
+    with_choice(shared, (key, record), false, |choice| {
+        if choice.view.sessions.get(to).is_some_and(|session| session.closed_at.is_none()) {
             return Ok(());
         }
-        let state =
-            Choice { view: view(shared, sessions), key, record, force: false }.signer_state(&to.signer);
+        let state = choice.signer_state(&to.signer);
         Err(Status::failed_precondition(format!(
             "the new holder became unavailable during the drain: {state}; the lease did not move"
         )))
     })
 }
 
+fn with_choice<T>(
+    shared: &Shared,
+    (key, record): (KeyId, &KeyRecord),
+    force: bool,
+    read: impl FnOnce(&Choice<'_>) -> T,
+) -> T {
+    let memory = shared.findings.memories.lock().get(&key).cloned().unwrap_or_default();
+    shared.executor.view(|view| {
+        let view = View { watching_since: shared.started_at, ..view };
+        read(&Choice { view: &view, facts: view.facts(key, record), memory, key, record, force })
+    })
+}
+
 struct Choice<'a> {
-    view: View<'a>,
+    view: &'a View<'a>,
+    facts: Facts<'a>,
+    memory: Memory,
     key: KeyId,
     record: &'a KeyRecord,
     force: bool,
 }
 
 impl Choice<'_> {
+    fn ranking(&self) -> Vec<Standby<'_>> {
+        rank(&self.facts, &self.memory)
+    }
+
+    fn accept(&self, standby: &Standby<'_>) -> Result<Holder, Status> {
+        if let Some(flaw) = &standby.flaw
+            && !self.force
+            && needs_force(&self.facts, &self.memory, standby)
+        {
+            let signer = &standby.process.signer;
+            return Err(Status::failed_precondition(format!(
+                "{signer} {flaw}; --force moves the lease anyway"
+            )));
+        }
+        Ok(standby.process.clone())
+    }
+
     fn best(&self) -> Result<Holder, Status> {
+        if let Some(best) = self.ranking().first() {
+            return self.accept(best);
+        }
+
         let connected = || self.record.signers.iter().find_map(|signer| self.connected(signer));
-        let fit = self.view.successor(self.key, self.record);
-        fit.or_else(|| self.force.then(connected).flatten()).ok_or_else(|| {
+        self.force.then(connected).flatten().ok_or_else(|| {
             let states: Vec<_> = self.record.signers.iter().map(|signer| self.signer_state(signer)).collect();
             let (name, states) = (&self.record.name, states.join("; "));
             Status::failed_precondition(format!("no standby is ready for key {name}: {states}"))
@@ -96,8 +121,8 @@ impl Choice<'_> {
             let registered = self.record.signers.iter().map(SignerId::as_str).collect::<Vec<_>>().join(", ");
             return refused(format!("signer {signer} is not registered for key {name}, only {registered}"));
         }
-        if let Some((holder, _)) = self.view.ready_process(self.key, self.record, signer, None) {
-            return Ok(holder.clone());
+        if let Some(standby) = self.ranking().iter().find(|standby| standby.process.signer == *signer) {
+            return self.accept(standby);
         }
         match self.connected(signer) {
             Some(holder) if self.force => Ok(holder),

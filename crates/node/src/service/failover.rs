@@ -4,7 +4,6 @@
 //! The failover is safe when it is applied, whatever the holder does. The drain only avoids a missed height, and its
 //! time is limited.
 
-use crate::failover::drain::{Moving, given_back};
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, keys, operator};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
@@ -43,14 +42,14 @@ pub(super) async fn failover(
     let is_drained = !request.force && grounds.is_none();
     let moving = is_drained.then(|| shared.drains.begin(key, &who.to_string(), &to)).transpose();
     let moving = moving.map_err(|error| Status::failed_precondition(error.to_string()))?;
-    let waited = match (&moving, &record.holder) {
-        (Some(moving), Some(holder)) if !only_renews(shared, holder) => {
-            Some(drain(shared, moving, key, &record, holder).await)
+    let mut waited = None;
+    if let Some(moving) = &moving {
+        let limit = shared.executor.view(|view| view.facts(key, &record).drain_limit());
+        waited = shared.executor.drain(moving, (key, &record), limit).await;
+        if let Err(status) = candidates::check_still_there(shared, key, &record, &to) {
+            moving.cancel();
+            return Err(status);
         }
-        _ => None,
-    };
-    if moving.is_some() {
-        candidates::check_still_there(shared, key, &record, &to)?;
     }
     let granting = Instant::now();
     let action = Action::Handover { expected_epoch: record.epoch, to: to.clone(), reason, grounds };
@@ -108,37 +107,6 @@ fn decided_already(request: &v1::FailoverRequest, record: &KeyRecord) -> Option<
         }
         _ => denied(Denial::EpochMoved { current: record.epoch, expected }),
     }
-}
-
-async fn drain(
-    shared: &Shared,
-    moving: &Moving,
-    key: KeyId,
-    record: &KeyRecord,
-    holder: &Holder,
-) -> (DrainOutcome, Duration) {
-    let started = Instant::now();
-    let drained = if is_reachable(shared, holder) {
-        moving.drain(holder, record.epoch, given_back(&shared.state, key, holder)).await
-    } else {
-        DrainOutcome::Gone
-    };
-    tracing::info!(key = %record.name, %holder, ?drained, ms = millis(started.elapsed()), "holder asked to finish");
-    (drained, started.elapsed())
-}
-
-/// Whether the holder is alive, but has no stream on which it could be asked to finish.
-fn only_renews(shared: &Shared, holder: &Holder) -> bool {
-    is_reachable(shared, holder)
-        && shared.sessions.read(|sessions| sessions.get(holder).is_some_and(|session| session.only_renews()))
-}
-
-fn is_reachable(shared: &Shared, holder: &Holder) -> bool {
-    let patience = Duration::from_millis(shared.settings.heartbeat_timeout_ms);
-    shared.sessions.read(|sessions| {
-        let session = sessions.get(holder).filter(|session| session.closed_at.is_none());
-        session.is_some_and(|session| session.heard_at.elapsed() < patience)
-    })
 }
 
 fn answer(

@@ -7,6 +7,7 @@ use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, from};
 use interlock_core::generic::GenericIntent;
 use interlock_core::{Action, Digest, Epoch, Grounds, Holder, Intent, KeyId, Policy};
+use interlock_planner::times::DRAIN;
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::v1::guard_server::{Guard as _, GuardServer};
 use interlock_proto::v1::item_outcome::Outcome;
@@ -221,12 +222,12 @@ async fn only_the_holder_is_asked_to_drain_and_its_answer_or_its_end_ends_the_dr
             .await;
     };
     assert_eq!(
-        tokio::join!(moving.drain(&alpha, Epoch(4), std::future::pending()), finish).0,
+        tokio::join!(moving.drain(&alpha, Epoch(4), DRAIN, std::future::pending()), finish).0,
         v1::DrainOutcome::Finished
     );
     let end = async move { drop(session.next().await) };
     assert_eq!(
-        tokio::join!(moving.drain(&alpha, Epoch(5), std::future::pending()), end).0,
+        tokio::join!(moving.drain(&alpha, Epoch(5), DRAIN, std::future::pending()), end).0,
         v1::DrainOutcome::Gone
     );
     assert_eq!(other.beat(Vec::new()).await, []);

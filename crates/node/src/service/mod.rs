@@ -55,13 +55,13 @@ pub(crate) use rules::{raise_once, raise_to};
 use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::drain::Drains;
-use crate::failover::{Findings, Seeker};
+use crate::failover::{Executor, Findings, Surveyor};
 use crate::health::Monitor;
 use crate::proposer::Proposer;
 use crate::raft::{PeerAsker, PeerNetwork, Peers};
 use crate::sessions::Sessions;
-use crate::slow::NodeTrials;
 use crate::trail::Keeper;
+use crate::trials::NodeTrials;
 use interlock_core::KeyId;
 use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
@@ -82,11 +82,12 @@ pub(crate) struct Shared {
     pub(crate) findings: Arc<Findings>,
     pub(crate) health: Arc<Monitor>,
     pub(crate) asker: PeerAsker,
-    pub(crate) seeker: Arc<Seeker>,
+    pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) tls: TlsMaterial,
     pub(crate) revocations: Arc<RevocationFile>,
     pub(crate) settings: Failover,
     pub(crate) drains: Arc<Drains>,
+    pub(crate) executor: Arc<Executor>,
     /// Of the split keys that this node was asked for as the leader.
     pub(crate) paces: Mutex<HashMap<KeyId, pace::Pace>>,
     /// Region of this node. Empty: not configured.
@@ -106,34 +107,38 @@ impl Deref for Shared {
 
 impl Shared {
     pub(crate) fn node_trials(&self, network: PeerNetwork) -> NodeTrials {
-        NodeTrials { health: Arc::clone(&self.health), seeker: Arc::clone(&self.seeker), network }
+        NodeTrials { health: Arc::clone(&self.health), surveyor: Arc::clone(&self.surveyor), network }
     }
 
     /// Starts the proposer. The services use the same parts as `health`.
     pub(crate) fn new(health: Monitor, audit: AuditReader, stopping: watch::Receiver<bool>) -> Self {
         let Cluster { raft, state, leadership, .. } = &*health.cluster;
         let asker = PeerAsker { tls: health.tls.clone(), peers: Arc::clone(&health.peers) };
-        let seeker = Seeker {
+        let proposals = Arc::clone(&health.metrics.proposals);
+        let executor = Arc::new(Executor {
             cluster: Arc::clone(&health.cluster),
             sessions: Arc::clone(&health.sessions),
             settings: health.settings.clone(),
-            asker: asker.clone(),
-        };
-        let proposals = Arc::clone(&health.metrics.proposals);
+            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
+            findings: Arc::clone(&health.findings),
+            drains: Arc::default(),
+        });
+        let surveyor = Surveyor { executor: Arc::clone(&executor), asker: asker.clone() };
         Self {
             cluster: Arc::clone(&health.cluster),
             keeper: Arc::new(Keeper::new(Arc::clone(&health.cluster), asker.clone(), audit.clone())),
             audit,
             sessions: Arc::clone(&health.sessions),
             peers: Arc::clone(&health.peers),
-            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
+            proposer: executor.proposer.clone(),
             findings: Arc::clone(&health.findings),
             asker,
-            seeker: Arc::new(seeker),
+            surveyor: Arc::new(surveyor),
             tls: health.tls.clone(),
             revocations: Arc::clone(&health.revocations),
             settings: health.settings.clone(),
-            drains: Arc::default(),
+            drains: Arc::clone(&executor.drains),
+            executor,
             paces: Mutex::default(),
             region: health.region.clone(),
             started_at: Instant::now(),

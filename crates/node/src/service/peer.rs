@@ -7,7 +7,7 @@ use crate::divergence::PeerReports;
 use crate::raft::{append_in, snapshot_in, wire};
 use crate::service::Shared;
 use crate::service::answer::{Reply, internal};
-use crate::slow::NodeTrials;
+use crate::trials::NodeTrials;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::events::{self, AlarmRecord};
 use interlock_proto::Role;
@@ -131,7 +131,7 @@ impl Raft for PeerService {
 
     async fn region(&self, request: Request<proto::RegionRequest>) -> Reply<proto::RegionResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        let heard = self.shared.seeker.heard_keys().await;
+        let heard = self.shared.surveyor.heard_keys().await;
         Ok(Response::new(proto::RegionResponse {
             region: self.shared.region.clone(),
             presence: Some(self.shared.peers.presence()),

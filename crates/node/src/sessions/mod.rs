@@ -6,14 +6,13 @@
 //! counts as connected while any of its streams is in use. If two streams of one process both stay in use, the process
 //! has been copied, and one stream is closed. If both were closed, a copy could stop the original.
 
-mod health;
 #[cfg(test)]
 mod reports_tests;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trials;
 
-pub(crate) use health::{KeyHealth, KeyReport};
+pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
 use interlock_core::{Holder, Incarnation, KeyId, SignerId};
@@ -459,6 +458,12 @@ impl Sessions {
             return Ok(is_alone);
         }
         self.open(holder, stream, region, now).map(|()| true)
+    }
+
+    /// Lets the planner check a key, because a fact outside the sessions has changed.
+    pub(crate) fn check_again(&self, key: KeyId) {
+        self.inner().news.insert(key);
+        self.changed.notify_one();
     }
 
     /// Waits until something changed that can matter to the failure detector.

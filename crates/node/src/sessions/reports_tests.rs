@@ -38,6 +38,7 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
         asked: Some(position(6)),
         asked_at: Some(world.at(20)),
         height_at: Some(world.at(20)),
+        rhythm: interlock_planner::lease::Rhythm::default(),
         signed: Some(position(1)),
         signed_at: None,
         waiting: Some(position(2)),
@@ -50,6 +51,7 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
         KeyHealth {
             asked_at: Some(world.at(40)),
             height_at: Some(world.at(40)),
+            rhythm: session(&world, &alpha).keys[&KEY].rhythm,
             signed_at: Some(world.at(40)),
             ..report(None).after(None, world.at(40))
         }

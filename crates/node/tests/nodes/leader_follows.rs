@@ -56,9 +56,11 @@ async fn in_regions(regions: [&str; 3], settings: Option<LeaderFollows>) -> Clus
 /// Nodes 1 and 2 are in region a, and node 3 is in region b. Node 1 or 2 is the leader.
 async fn two_regions(leader_follows_lease: bool) -> Cluster {
     let settings = LeaderFollows { stable_ms: 500, quiet_ms: 1_500 };
-    let cluster = in_regions(["a", "a", "b"], leader_follows_lease.then_some(settings)).await;
-    if cluster.leader().await == 2 {
-        transfer(&cluster, Role::Operator, Some(1)).await.unwrap();
+    let mut cluster = in_regions(["a", "a", "b"], leader_follows_lease.then_some(settings)).await;
+    // A leader that an operator chose would not follow the leases.
+    while cluster.leader().await == 2 {
+        cluster.stop(2).await;
+        cluster.start(2).await;
     }
     cluster
 }
@@ -124,26 +126,19 @@ async fn the_lead_follows_to_no_node_that_hears_fewer_signers() {
     eventually("the lead to move to region b", async || (cluster.leader().await == 2).then_some(())).await;
 }
 
-/// Bug: the leadership returned at a fixed pace to a node that passed it on each time. Here an operator takes it away.
+/// Bug: an operator moved the leadership before maintenance, and it returned after the quiet time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_move_that_did_not_last_is_repeated_only_after_a_longer_pause() {
-    const REGIONS: [&str; 3] = ["a", "b", "c"];
-    const QUIET_MS: u64 = 8_000;
-    let cluster = in_regions(REGIONS, Some(LeaderFollows { stable_ms: 500, quiet_ms: QUIET_MS })).await;
-    let first = cluster.leader().await;
-    let near = (first + 1) % 3;
+async fn the_leader_that_an_operator_chose_stays() {
+    let cluster = two_regions(true).await;
+    cluster.wait_for_rules().await;
     let key = add_key(&cluster).await;
-    let _alpha = Actor::start(&cluster, "alpha", Script { region: REGIONS[near], ..Script::new(&key, 1) });
-    let is_near = async || (cluster.leader().await == near).then_some(());
-    eventually("the lead to move to the holder", is_near).await;
+    let alpha = Actor::start(&cluster, "alpha", Script { region: "b", ..Script::new(&key, 1) });
+    let epoch = alpha.wait_for_lease().await;
+    eventually("the lead to move to region b", async || (cluster.leader().await == 2).then_some(())).await;
 
-    let taken_at = std::time::Instant::now();
-    transfer(&cluster, Role::Operator, Some(u64::try_from(first).unwrap() + 1)).await.unwrap();
-    eventually("the lead to come back", async || (cluster.leader().await == first).then_some(())).await;
-
-    eventually("the lead to move again", is_near).await;
-    let pause = taken_at.elapsed();
-    assert!(pause >= std::time::Duration::from_millis(2 * QUIET_MS), "{pause:?}");
+    transfer(&cluster, Role::Operator, Some(1)).await.unwrap();
+    sign_for(4, &alpha, &cluster, epoch).await;
+    assert_eq!(cluster.leader().await, 0);
 }
 
 /// An agent calls only the leader, so the node in the holder's region has no session with it.

@@ -1,0 +1,85 @@
+//! Turns sessions and the applied state into the facts of the planner.
+
+use crate::config::Failover;
+use crate::sessions::{Session, Table, of_signer};
+use interlock_core::{Holder, KeyId, KeyRecord, SignerId, State};
+use interlock_planner::SlowParts;
+use interlock_planner::lease::{Facts, Process};
+use std::time::Instant;
+
+/// The part of [`Facts`] that is common to all keys.
+pub(crate) struct View<'a> {
+    pub(crate) sessions: &'a Table,
+    pub(crate) settings: &'a Failover,
+    pub(crate) in_maintenance: Vec<SignerId>,
+    pub(crate) is_all_paused: bool,
+    pub(crate) slow_parts: SlowParts,
+    pub(crate) now: Instant,
+    pub(crate) watching_since: Instant,
+}
+
+impl<'a> View<'a> {
+    /// A view without a past. It is enough to tell which processes are ready.
+    pub(crate) fn new(sessions: &'a Table, settings: &'a Failover, state: &State, now: Instant) -> Self {
+        let wishes = state.book().settings();
+        Self {
+            sessions,
+            settings,
+            in_maintenance: wishes.in_maintenance().to_vec(),
+            is_all_paused: wishes.automation_paused().is_some(),
+            slow_parts: SlowParts::default(),
+            now,
+            watching_since: now,
+        }
+    }
+
+    pub(crate) fn facts<'b>(&'b self, key: KeyId, record: &'b KeyRecord) -> Facts<'b> {
+        let sessions = record.signers.iter().flat_map(|signer| of_signer(self.sessions, signer));
+        let processes = sessions.map(|(id, session)| Process {
+            id,
+            region: &session.region,
+            heard_at: session.heard_at,
+            closed_at: session.closed_at,
+            takes_trials: session.report.takes_trials,
+            health: session.keys.get(&key),
+        });
+        Facts {
+            now: self.now,
+            watching_since: self.watching_since,
+            cluster_failed_at: None,
+            settings: self.settings,
+            key,
+            record,
+            processes: processes.collect(),
+            slow_parts: &self.slow_parts,
+            primary: None,
+            in_maintenance: &self.in_maintenance,
+            is_paused: self.is_all_paused || record.automation_paused.is_some(),
+        }
+    }
+
+    /// Any reachable process of this signer that serves the key, healthy or not.
+    pub(crate) fn live_process(&self, key: KeyId, signer: &SignerId) -> Option<Holder> {
+        self.processes(signer)
+            .filter(|(_, session)| session.keys.contains_key(&key))
+            .max_by_key(|(_, session)| session.heard_at)
+            .map(|(holder, _)| holder.clone())
+    }
+
+    /// The connected and reachable processes of a signer.
+    pub(crate) fn processes(
+        &self,
+        signer: &SignerId,
+    ) -> impl Iterator<Item = (&'a Holder, &'a Session)> + use<'a, '_> {
+        of_signer(self.sessions, signer).filter(|(_, session)| self.is_live(session))
+    }
+
+    /// Whether the process is connected and reachable.
+    pub(crate) fn is_live(&self, session: &Session) -> bool {
+        session.closed_at.is_none() && !self.is_silent(session)
+    }
+
+    pub(crate) fn is_silent(&self, session: &Session) -> bool {
+        self.now.saturating_duration_since(session.heard_at) >= self.settings.heartbeat_timeout()
+    }
+}

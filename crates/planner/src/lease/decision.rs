@@ -1,0 +1,131 @@
+//! What the planner decides about a lease, and how an operator reads that.
+
+use super::cause::{AUTOMATIC, Cause};
+use derive_more::Display;
+use interlock_core::{Holder, Protocol, Reason, SignerId};
+use interlock_health::SlowPart;
+use std::time::{Duration, Instant};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plan {
+    pub decision: Decision,
+    /// When time alone can change the decision. `None`: only new facts can.
+    pub again_at: Option<Instant>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Decision {
+    Keep(Stay),
+    /// The lease should move, but not before `until`.
+    Wait {
+        cause: Cause,
+        until: Instant,
+    },
+    /// The lease moves if a new trial agrees.
+    Measure {
+        cause: Cause,
+    },
+    Move(Move),
+    /// The holder has failed, but no standby is ready.
+    NoCandidate {
+        cause: Cause,
+    },
+}
+
+/// Why a lease stays.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display)]
+pub enum Stay {
+    #[display("the holder has no known problem")]
+    HolderIsWell,
+    #[display("the key is stopped")]
+    Stopped,
+    #[display("all signers share the key")]
+    Shared,
+    #[display("automatic failover is paused")]
+    Paused,
+    #[display("{_0}, but the settings keep slow holders")]
+    TurnedOff(Cause),
+    #[display("an operator chose the holder")]
+    OperatorsChoice,
+    #[display("{_0}, but no standby is clearly better")]
+    NoBetterStandby(Cause),
+    #[display("the primary is not ready")]
+    PrimaryNotReady,
+    #[display("a trial did not find the primary on time")]
+    PrimaryNotOnTime { again_at: Instant },
+    #[display("the holder or the primary takes no trials")]
+    NoTrials,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Move {
+    pub to: Holder,
+    pub cause: Cause,
+    /// When the signal or the trial began.
+    pub since: Instant,
+    pub evidence: Option<Evidence>,
+    /// `None`: the lease moves immediately.
+    pub drain: Option<Drain>,
+}
+
+/// The holder finishes its height before the lease moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Drain {
+    pub limit: Duration,
+    /// If the holder does not finish, the lease stays.
+    pub must_finish: bool,
+}
+
+/// What was measured against a holder.
+#[derive(Debug, Clone, PartialEq, Eq, Display)]
+pub enum Evidence {
+    Slow(SlowPart),
+    #[display("now and then, {_0}")]
+    Stalls(SlowPart),
+    #[display("{lacking} of the last {of} commits lack a vote that {signer} signed in time")]
+    NotIncluded {
+        signer: SignerId,
+        lacking: usize,
+        of: usize,
+    },
+}
+
+impl Move {
+    /// The reason in the log. [`Cause::of_reason`] reads it back.
+    pub fn reason(&self, protocol: Protocol) -> Reason {
+        let cause = self.cause.text(protocol);
+        match &self.evidence {
+            Some(evidence) => Reason::lossy(&format!("{AUTOMATIC}{cause}: {evidence}")),
+            None => Reason::lossy(&format!("{AUTOMATIC}{cause}")),
+        }
+    }
+}
+
+impl Decision {
+    pub(super) fn ends_at(&self) -> Option<Instant> {
+        match self {
+            Self::Wait { until, .. } => Some(*until),
+            Self::Keep(Stay::PrimaryNotOnTime { again_at }) => Some(*again_at),
+            _ => None,
+        }
+    }
+
+    /// Continues the words "the lease".
+    pub fn explain(&self, facts: &super::Facts<'_>) -> String {
+        let protocol = facts.record.chain.protocol();
+        match self {
+            Self::Keep(stay) => format!("stays: {stay}"),
+            Self::NoCandidate { cause } => format!("stays: {}", cause.without_candidate(protocol)),
+            _ if facts.is_paused => format!("stays: {}", Stay::Paused),
+            Self::Wait { cause, until } => {
+                let seconds = (*until - facts.now).as_millis().div_ceil(1_000);
+                format!("moves in {seconds} s: {}", cause.text(protocol))
+            }
+            Self::Measure { cause } => format!("moves if a trial agrees: {cause}"),
+            Self::Move(Move { to, cause, .. }) if facts.record.policy.lease_ttl_ms.is_some() => {
+                format!("moves to {} once it has expired: {}", to.signer, cause.text(protocol))
+            }
+            Self::Move(Move { to, cause, .. }) => format!("moves to {}: {}", to.signer, cause.text(protocol)),
+        }
+    }
+}

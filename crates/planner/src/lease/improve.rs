@@ -1,0 +1,182 @@
+//! Moves a lease from a holder that works to a better place.
+//!
+//! Invariants: such a move needs a new trial of both places. No fence is lifted: an identity lease stays, and a lease
+//! with a reserved window moves only after a complete drain.
+
+use super::{Cause, Decision, Drain, Evidence, Facts, Memory, Move, SignerTime, Stay, Trial, rank};
+use crate::times::{ANSWER_MAX, DRAIN, MEASURE_AGAIN, PROBATION, REST, SHORT_REST, doubled};
+use interlock_core::{Protocol, SignerId};
+use std::time::Instant;
+
+/// A move that a trial supports.
+struct Offer {
+    step: Move,
+    /// The holder loses blocks.
+    is_urgent: bool,
+    rest_ends: Option<Instant>,
+}
+
+pub(super) fn improve(facts: &Facts<'_>, memory: &Memory) -> Decision {
+    if facts.is_paused {
+        return Decision::Keep(Stay::Paused);
+    }
+
+    let trial = memory.trial.as_deref().filter(|trial| trial.epoch == facts.record.epoch);
+    let for_votes = match trial {
+        Some(trial) => leave_bad_place(facts, memory, trial),
+        None => Decision::Keep(Stay::HolderIsWell),
+    };
+    if matches!(for_votes, Decision::Move(_) | Decision::Measure { .. } | Decision::Wait { .. }) {
+        return for_votes;
+    }
+
+    match (facts.primary, &facts.record.holder) {
+        (Some(primary), Some(holder)) if holder.signer != *primary => {
+            return_to(facts, memory, primary, trial)
+        }
+        _ => for_votes,
+    }
+}
+
+fn leave_bad_place(facts: &Facts<'_>, memory: &Memory, trial: &Trial) -> Decision {
+    let Some(cause) = trial.complaint() else { return Decision::Keep(Stay::HolderIsWell) };
+    if !facts.settings.replaces_slow_holders() {
+        return Decision::Keep(Stay::TurnedOff(cause));
+    }
+
+    let mut offers = Vec::new();
+    for standby in rank(facts, memory) {
+        let Some(times) = trial.standby(standby.process) else { continue };
+        offers.extend(for_speed(facts, memory, trial, times));
+        offers.extend(for_inclusion(facts, memory, trial, times));
+    }
+
+    if memory.history.is_operators_choice && !offers.is_empty() {
+        offers.retain(|offer| offer.is_urgent);
+        if offers.is_empty() {
+            return Decision::Keep(Stay::OperatorsChoice);
+        }
+    }
+
+    // Of those that are possible now, this is the first in the ranking.
+    match offers.into_iter().min_by_key(|offer| earliest(facts, memory, offer)) {
+        Some(offer) => accept(facts, memory, trial, offer),
+        None => Decision::Keep(Stay::NoBetterStandby(cause)),
+    }
+}
+
+fn for_speed(facts: &Facts<'_>, memory: &Memory, trial: &Trial, standby: &SignerTime) -> Option<Offer> {
+    let (part, is_always_slow) = match trial.advantage_of(standby) {
+        Some(part) => (part, true),
+        None => (trial.steadiness_of(standby, memory.granted_at)?, false),
+    };
+    let is_urgent = part.loses_blocks;
+
+    let has_window = facts.record.window_height.is_some() || facts.record.policy.window_heights > 0;
+    let drain = if !is_urgent || !is_always_slow {
+        Some(Drain { limit: facts.drain_limit(), must_finish: has_window })
+    } else if has_window || part.block_time >= Some(DRAIN) {
+        Some(Drain { limit: DRAIN, must_finish: has_window })
+    } else {
+        // A drain would cost one more block.
+        None
+    };
+
+    let rest_ends = match facts.settings.backoff_ms {
+        0 => None,
+        _ => memory.history.rest_ends(&standby.process.signer, if is_urgent { SHORT_REST } else { REST }),
+    };
+    let evidence = if is_always_slow { Evidence::Slow(part) } else { Evidence::Stalls(part) };
+    let step = Move { drain, ..gentle_move(facts, trial, standby, Cause::Slow, Some(evidence)) };
+    Some(Offer { step, is_urgent, rest_ends })
+}
+
+/// A chain node can lie about commits. So its word moves a lease only in a way that costs no vote, and rarely.
+fn for_inclusion(facts: &Facts<'_>, memory: &Memory, trial: &Trial, standby: &SignerTime) -> Option<Offer> {
+    let (lacking, of) = trial.not_included?;
+    if !trial.is_on_time(standby) {
+        return None;
+    }
+
+    // If the move to this holder did not help, the first holder was not at fault. It needs no rest.
+    let history = &memory.history;
+    let holder = &trial.holder.process.signer;
+    let to = &standby.process.signer;
+    let is_acquitted =
+        history.not_included().next() == Some(to) && history.not_included().all(|it| it != holder);
+    let rest_ends = if is_acquitted { None } else { history.rest_ends(to, REST) };
+
+    let evidence = Evidence::NotIncluded { signer: holder.clone(), lacking, of };
+    let step = gentle_move(facts, trial, standby, Cause::NotIncluded, Some(evidence));
+    Some(Offer { step, is_urgent: true, rest_ends })
+}
+
+fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Option<&Trial>) -> Decision {
+    let cause = Cause::Primary;
+    let (Some(process), Some(ready_since)) = (facts.ready_process(primary), memory.primary_ready_since)
+    else {
+        return Decision::Keep(Stay::PrimaryNotReady);
+    };
+    let holder_takes_trials = matches!(facts.holder(), Some(holder) if holder.takes_trials);
+    if !process.takes_trials || !holder_takes_trials || facts.record.policy.lease_ttl_ms.is_some() {
+        return Decision::Keep(Stay::NoTrials);
+    }
+
+    // The primary must have been well for a while, and longer after each relapse.
+    let probation_ends = ready_since + doubled(PROBATION, memory.history.losses_of(primary).count());
+    let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
+    if until > facts.now {
+        return Decision::Wait { cause, until };
+    }
+
+    let trial = match trial {
+        Some(trial) if trial.ended >= probation_ends && facts.now < trial.ended + MEASURE_AGAIN => trial,
+        _ => return Decision::Measure { cause },
+    };
+    // The program of a generic key may wait for the lease before its first request.
+    let is_generic = facts.record.chain.protocol() == Protocol::Generic;
+    match trial.standby(process.id) {
+        Some(times) if trial.is_on_time(times) || (is_generic && trial.is_fast(times)) => {
+            let step = gentle_move(facts, trial, times, cause, None);
+            accept(facts, memory, trial, Offer { step, is_urgent: false, rest_ends: None })
+        }
+        _ => Decision::Keep(Stay::PrimaryNotOnTime { again_at: trial.ended + MEASURE_AGAIN }),
+    }
+}
+
+/// A move that costs no vote.
+fn gentle_move(
+    facts: &Facts<'_>,
+    trial: &Trial,
+    to: &SignerTime,
+    cause: Cause,
+    evidence: Option<Evidence>,
+) -> Move {
+    let drain = Drain { limit: facts.drain_limit(), must_finish: true };
+    Move { to: to.process.clone(), cause, since: trial.began, evidence, drain: Some(drain) }
+}
+
+fn accept(facts: &Facts<'_>, memory: &Memory, trial: &Trial, offer: Offer) -> Decision {
+    let cause = offer.step.cause;
+    let until = earliest(facts, memory, &offer);
+    if until > facts.now {
+        return Decision::Wait { cause, until };
+    }
+    if facts.now > trial.ended + ANSWER_MAX {
+        return Decision::Measure { cause };
+    }
+    Decision::Move(offer.step)
+}
+
+fn earliest(facts: &Facts<'_>, memory: &Memory, offer: &Offer) -> Instant {
+    let backoff_ends = memory.history.backoff_ends(facts.settings, offer.is_urgent, facts.now);
+    let mut earliest = facts.now.max(backoff_ends.max(offer.rest_ends).unwrap_or(facts.now));
+
+    // A holder that is on time must not be drained without end. A slow one has little to lose.
+    if let Some((failed_at, count)) = memory.failed_drains
+        && offer.step.cause != Cause::Slow
+    {
+        earliest = earliest.max(failed_at + doubled(SHORT_REST, count));
+    }
+    earliest
+}

@@ -1,0 +1,120 @@
+//! Random sequences of faults and commands. A failure prints its sequence as a scenario.
+
+use crate::seeds;
+use crate::world::{NAMES, World};
+use interlock_disk::sim::SplitMix;
+
+const BLOCKS_MS: [u64; 6] = [400, 1_000, 1_500, 2_600, 6_000, 12_000];
+const FAULTS: [&str; 9] = [
+    "dies",
+    "restarts",
+    "is cut off",
+    "has a slow disk",
+    "has a stalling disk",
+    "has bad peers",
+    "has a late node",
+    "has a hung node",
+    "is repaired",
+];
+
+fn pick<T: Copy>(random: &mut SplitMix, all: &[T]) -> T {
+    all[random.below(all.len() as u64) as usize]
+}
+
+/// Alpha has the lease. The precommit comes at any time in the first four fifths of a block.
+fn started(seed: u64, blocks_ms: &[u64]) -> (World, SplitMix) {
+    let mut random = SplitMix::new(seed);
+    let mut world = World::new(seed);
+    let block_ms = pick(&mut random, blocks_ms);
+    world.command(&format!("# seed {seed}"));
+    world.command(&format!("blocks take {block_ms} ms"));
+    world.command(&format!("precommits follow after {} ms", random.below(block_ms * 4 / 5).min(3_500)));
+    world.command("run 6 blocks");
+    (world, random)
+}
+
+#[test]
+fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &BLOCKS_MS);
+        let steps = 1 + random.below(8);
+        for _ in 0..steps {
+            let name = pick(&mut random, &NAMES);
+            let line = match random.below(12) {
+                0 => "election".to_owned(),
+                1 => format!("failover to {name}"),
+                2 => format!("maintenance of {name}"),
+                3 => format!("primary {name}"),
+                4..8 => format!("{} {}", world.holder(), pick(&mut random, &FAULTS)),
+                _ => format!("{name} {}", pick(&mut random, &FAULTS)),
+            };
+            world.command(&line);
+            world.command(&format!("run {} blocks", random.below(12)));
+        }
+        if !NAMES.iter().any(|name| world.is_good_place(name)) {
+            world.command(&format!("{} is repaired", pick(&mut random, &NAMES)));
+        }
+
+        // A repaired place may have to end its rest.
+        let deadline_ms = world.now_ms + 45 * 60_000;
+        loop {
+            let before = (world.lost, world.moves);
+            world.command("run 20 blocks");
+            if (world.lost, world.moves) == before && world.is_well(world.holder()) {
+                break;
+            }
+            assert!(world.now_ms < deadline_ms, "{}", world.transcript);
+        }
+        assert!(world.moves <= 2 * steps + 6, "{}", world.transcript);
+    }
+}
+
+#[test]
+fn a_standby_never_costs_a_vote() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &BLOCKS_MS);
+        for _ in 0..6 {
+            // A standby whose node asks first can get the lease by a drain. Then it is no standby any more.
+            if world.moves > 0 || world.is_moving() {
+                break;
+            }
+            let fault = if random.one_in(2) { "precommits early" } else { pick(&mut random, &FAULTS) };
+            world.command(&format!("{} {fault}", pick(&mut random, &NAMES[1..])));
+            if random.one_in(6) {
+                world.command("election");
+            }
+            world.command(&format!("run {} blocks", random.below(8)));
+        }
+        world.command("run 3 blocks");
+        assert!(world.lost == 0 && !world.transcript.contains("stalled"), "{}", world.transcript);
+    }
+}
+
+#[test]
+fn each_single_event_stays_within_its_budget() {
+    // The most blocks that may be lost, if they take 1 s and 6 s.
+    let budgets = [
+        ("failover to beta", 0, 0),
+        ("maintenance of alpha", 0, 0),
+        ("primary gamma", 0, 0),
+        ("alpha dies", 0, 0),
+        ("alpha is cut off", 0, 0),
+        ("alpha has a hung node", 2, 1),
+        ("alpha has a slow disk", 5, 1),
+        ("alpha has a late node", 5, 1),
+        ("alpha has a stalling disk", 5, 5),
+    ];
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &[1_000, 6_000]);
+        let (event, of_short, of_long) = pick(&mut random, &budgets);
+        world.command(event);
+        world.command("run 80 blocks");
+
+        let mut budget = if world.block_ms == 1_000 { of_short } else { of_long };
+        // If the chain waits longer than the node is late, the first such block looks like one with an early standby.
+        if event.ends_with("late node") && world.precommit_ms > 2_400 {
+            budget += 1;
+        }
+        assert!(world.lost <= budget && world.moves == 1, "{}", world.transcript);
+    }
+}
