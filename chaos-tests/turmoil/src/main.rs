@@ -11,7 +11,7 @@ use std::time::Duration;
 const USAGE: &str = "\
 usage: interlock-turmoil run --seeds A..B [--jobs N] [--within SECONDS] [--keep DIR] [--output json]
        interlock-turmoil one --seed N [--trace FILE] [--history FILE]
-       interlock-turmoil slow --case 'PART PLACE DELAY_MS COURSE [five]' [--trace FILE]
+       interlock-turmoil slow --case 'PART PLACE DELAY_MS COURSE [five] [events SEED]' [--trace FILE]
        interlock-turmoil sweep [--only TEXT] [--every N] [--jobs N] [--plot FILE]
        interlock-turmoil events --seed N [--trace FILE]
 

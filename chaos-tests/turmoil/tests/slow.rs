@@ -48,3 +48,9 @@ fn without_a_better_place_slow_approvals_still_count() {
     assert!(has(&outcome.problems, "a sync on guard node 2 takes 450 ms"), "{outcome:#?}");
     assert_eq!(outcome.missed["whole-6s"], 0);
 }
+
+#[test]
+fn a_disk_that_stalls_now_and_then_loses_its_leases() {
+    let outcome = passed("disk holder 550 stalling");
+    assert!(has(&outcome.lease_moves, "now and then, a sync on alpha"), "{outcome:#?}");
+}

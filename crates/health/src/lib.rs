@@ -52,5 +52,5 @@ pub use report::{
 };
 pub use rhythm::LOOK_EVERY;
 pub use signers::{Link, SignerFacts};
-pub use slow::{Part, SlowPart, TRIAL_PART_MAX, allowed_wait};
+pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, TRIAL_PART_MAX, allowed_wait, stall_after};
 pub use support::{Feature, Release};

@@ -11,6 +11,16 @@ const ALLOWED_MAX: Duration = Duration::from_secs(1);
 /// A trial does not wait longer for one part.
 pub const TRIAL_PART_MAX: Duration = Duration::from_secs(1);
 
+/// A part is blamed after this many stalls. Two can be chance.
+pub const STALLS_MIN: usize = 3;
+/// A signer remembers this many stalls of each key.
+pub const STALLS_KEPT: usize = 16;
+
+/// A single request has stalled after this time. Two such votes make a block late.
+pub fn stall_after(block_time: Option<Duration>) -> Duration {
+    ALLOWED_MIN.max(allowed_wait(block_time) / 2)
+}
+
 /// The longest wait for all signatures of one block that is not late. At twice this time, blocks are lost.
 pub fn allowed_wait(block_time: Option<Duration>) -> Duration {
     block_time.map_or(ALLOWED_MAX, |block_time| (block_time / 2).clamp(ALLOWED_MIN, ALLOWED_MAX))

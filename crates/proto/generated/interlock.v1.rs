@@ -1004,7 +1004,7 @@ pub struct Trial {
     #[prost(uint64, tag = "3")]
     pub epoch: u64,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TrialResult {
     #[prost(uint64, tag = "1")]
     pub number: u64,
@@ -1028,6 +1028,26 @@ pub struct TrialResult {
     /// From this height on, no block was late. Absent: the newest one was, or there is none.
     #[prost(uint64, optional, tag = "8")]
     pub on_time_since: ::core::option::Option<u64>,
+    /// The newest ones, under any lease of this process.
+    #[prost(message, repeated, tag = "9")]
+    pub stalls: ::prost::alloc::vec::Vec<Stall>,
+}
+/// A time in which a holder that is usually fast needed long for a signature.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Stall {
+    /// Since the end of its longest request.
+    #[prost(uint32, tag = "1")]
+    pub ago_ms: u32,
+    /// The time of that request, and the parts of it for the disk and the key store. The rest is the approval.
+    #[prost(uint32, tag = "2")]
+    pub took_ms: u32,
+    #[prost(uint32, tag = "3")]
+    pub sync_ms: u32,
+    #[prost(uint32, tag = "4")]
+    pub signature_ms: u32,
+    /// It made a block late.
+    #[prost(bool, tag = "5")]
+    pub late: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Welcome {

@@ -11,6 +11,12 @@ const RAMP_MS: u64 = 12_000;
 /// Enough for three blocks of 6 s.
 const LASTS_MS: u64 = 18_000;
 const MINUTE_MS: u64 = 60_000;
+const STALL_MS: u64 = 1_500;
+const STALL_EVERY_MS: u64 = 6_000;
+/// Restarts, elections and commands come within this time.
+pub(super) const EVENTS_MS: u64 = 20_000;
+/// After them, a lease may wait for the longest backoff of a key that loses blocks, or for the end of a rest.
+const BACKOFF_MS: u64 = 10_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -67,6 +73,8 @@ pub(super) enum Course {
     /// Slow in every other minute.
     Alternating,
     Hour,
+    /// Slow for 1.5 s in every 6 s.
+    Stalling,
 }
 
 /// One slow part, written like `disk holder 550 sudden`.
@@ -77,12 +85,20 @@ pub struct Case {
     pub(super) delay_ms: u64,
     pub(super) course: Course,
     pub(super) has_five_nodes: bool,
+    /// The seed of restarts, elections and commands beside the slow part.
+    pub(super) events: Option<u64>,
 }
 
 impl Case {
     pub fn all() -> Vec<Self> {
-        let case =
-            |part, place, delay_ms, course| Self { part, place, delay_ms, course, has_five_nodes: false };
+        let case = |part, place, delay_ms, course| Self {
+            part,
+            place,
+            delay_ms,
+            course,
+            has_five_nodes: false,
+            events: None,
+        };
         let mut cases = vec![
             case(Part::Loss, Place::Everywhere, 10, Course::Hour),
             case(Part::Link, Place::LeaderAndHolder, 390, Course::Alternating),
@@ -108,11 +124,22 @@ impl Case {
                 }
             }
         }
+
+        for part in [Part::Disk, Part::Link] {
+            for place in places {
+                cases.push(case(part, place, 550, Course::Stalling));
+                for course in [Course::Sudden, Course::Stalling] {
+                    cases.push(Self { events: Some(cases.len() as u64), ..case(part, place, 550, course) });
+                }
+            }
+        }
         cases
     }
 
     pub(super) fn lasts_ms(self) -> u64 {
         match self.course {
+            _ if self.events.is_some() => self.settled_ms() + LASTS_MS,
+            Course::Stalling => self.settled_ms() + LASTS_MS,
             Course::Sudden => LASTS_MS,
             Course::Creeping => RAMP_MS + LASTS_MS,
             Course::Alternating => 5 * MINUTE_MS,
@@ -122,14 +149,20 @@ impl Case {
 
     /// From this time after the start of the fault on, no block may be missed.
     pub(super) fn settled_ms(self) -> u64 {
-        7_000 + if self.course == Course::Creeping { RAMP_MS } else { 0 }
+        let found_ms = match self.course {
+            Course::Creeping => RAMP_MS + 7_000,
+            Course::Stalling => 5 * STALL_EVERY_MS,
+            _ => 7_000,
+        };
+        found_ms + if self.events.is_some() { EVENTS_MS + BACKOFF_MS } else { 0 }
     }
 
     pub(super) fn delay_after(self, ms: u64) -> u64 {
         match self.course {
             Course::Creeping => self.delay_ms * ms.min(RAMP_MS) / RAMP_MS,
             Course::Alternating if ms / MINUTE_MS % 2 == 1 => 0,
-            Course::Sudden | Course::Alternating | Course::Hour => self.delay_ms,
+            Course::Stalling if ms % STALL_EVERY_MS >= STALL_MS => 0,
+            Course::Sudden | Course::Stalling | Course::Alternating | Course::Hour => self.delay_ms,
         }
     }
 
@@ -160,7 +193,8 @@ pub(super) fn word(value: impl Serialize) -> String {
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let five = if self.has_five_nodes { " five" } else { "" };
-        write!(f, "{} {} {} {}{five}", word(self.part), word(self.place), self.delay_ms, word(self.course))
+        write!(f, "{} {} {} {}{five}", word(self.part), word(self.place), self.delay_ms, word(self.course))?;
+        self.events.map_or(Ok(()), |seed| write!(f, " events {seed}"))
     }
 }
 
@@ -168,11 +202,22 @@ impl FromStr for Case {
     type Err = Box<dyn std::error::Error>;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (text, events) = match text.split_once(" events ") {
+            Some((text, seed)) => (text, Some(seed.parse()?)),
+            None => (text, None),
+        };
         let words: Vec<&str> = text.split(' ').collect();
         let ([part, place, delay_ms, course] | [part, place, delay_ms, course, "five"]) = words[..] else {
             return Err(format!("{text:?}: write a case like \"disk holder 550 sudden\"").into());
         };
         let (part, place, course) = serde_json::from_value(serde_json::json!([part, place, course]))?;
-        Ok(Self { part, place, delay_ms: delay_ms.parse()?, course, has_five_nodes: words.len() == 5 })
+        Ok(Self {
+            part,
+            place,
+            delay_ms: delay_ms.parse()?,
+            course,
+            has_five_nodes: words.len() == 5,
+            events,
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! What must hold for each case.
 
 use super::case::{Case, Course, Part, Place};
+use super::events::EVENTS;
 use crate::hosts::Vote;
 use interlock_proto::millis;
 use serde::{Deserialize, Serialize};
@@ -39,12 +40,19 @@ impl SlowOutcome {
             || matches!(case.place, Place::FollowerAndStandby | Place::LastFollower | Place::Everywhere);
         // A sudden delay can look like a death at first. An election can need more than one term.
         let (moves_max, elections_max) = match case.course {
+            // Each event can move each lease away and back.
+            _ if case.events.is_some() => ((1 + 2 * EVENTS) * LEASES, 4 + 2 * EVENTS as u64),
             _ if must_stay => (0, 0),
             Course::Alternating => (LEASES, 2),
             _ => (2 * LEASES, 4),
         };
         if moves > moves_max || elections > elections_max {
             self.violations.push(format!("{moves} leases moved, and {elections} terms passed"));
+        }
+
+        // A restart or an election ends what is known about an idle part.
+        if case.events.is_some() || case.course == Course::Stalling {
+            return;
         }
 
         let lost_blocks = self.missed.values().any(|missed| *missed > 1);
@@ -80,6 +88,9 @@ impl SlowOutcome {
 
         let is_right = match case.place {
             _ if (blocks.len() as u64) < case.lasts_ms() / block_ms * 9 / 10 => false,
+            _ if case.events.is_some() || case.course == Course::Stalling => {
+                missed_ms.iter().all(|ms| *ms < case.settled_ms())
+            }
             // Several lost packets in one block can take all its time.
             _ if case.part == Part::Loss => missed_ms.len() * 200 <= blocks.len(),
             // A sync can wait for the one before it, and a block can have three messages.

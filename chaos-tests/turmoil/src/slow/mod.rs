@@ -4,6 +4,7 @@
 //! split, generic and shared. The chains do not wait for a vote. `judge` says what must hold.
 
 mod case;
+mod events;
 mod judge;
 mod network;
 mod sweep;
@@ -32,6 +33,12 @@ type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 /// The CometBFT keys, with their block times in ms.
 const CHAINS: [(&str, u64); 3] = [("split", 1_000), ("whole", 1_000), ("whole-6s", 6_000)];
 
+/// With events, the seed also chooses the block time of the last chain.
+fn chains_of(case: Case) -> [(&'static str, u64); 3] {
+    let Some(seed) = case.events else { return CHAINS };
+    [CHAINS[0], CHAINS[1], ("whole-other", [600, 2_600, 6_000, 12_000][seed as usize % 4])]
+}
+
 struct Fleet<'a> {
     world: World<'a>,
     network: Network,
@@ -58,7 +65,10 @@ pub fn run(case: Case, trace_file: Option<&Path>) -> Fallible<SlowOutcome> {
     trace::take_moves();
     trace::note(format_args!("slow: {case}"));
     fleet.struck_ms = Some(struck_ms);
-    fleet.wait(case.lasts_ms())?;
+    if case.events.is_some() {
+        fleet.disturb()?;
+    }
+    fleet.wait(struck_ms + case.lasts_ms() - fleet.world.now_ms())?;
 
     let after = fleet.status()?;
     let health = after.health.unwrap_or_default();
@@ -103,7 +113,7 @@ fn start<'a>(case: Case, seed: u64, directory: &Path) -> Fallible<World<'a>> {
     for (site, signer) in (1..=3).cycle().zip(&mut world.signers) {
         signer.config.region = region(site);
     }
-    for (chain, (_, block_ms)) in world.chains.iter_mut().zip(CHAINS) {
+    for (chain, (_, block_ms)) in world.chains.iter_mut().zip(chains_of(case)) {
         chain.config.block_interval_ms = block_ms;
         chain.config.precommit_wait_ms = 0;
     }
@@ -148,17 +158,21 @@ impl Fleet<'_> {
 
     fn wait(&mut self, ms: u64) -> Fallible<()> {
         let Self { world, network, case, struck_ms } = self;
-        let guards =
-            (1..).zip(&world.guards).filter(|(site, _)| case.strikes(*site).0).map(|(_, it)| &it.clock);
-        let signers =
-            (1..=3).zip(&world.signers).filter(|(site, _)| case.strikes(*site).1).map(|(_, it)| &it.clock);
-        let struck: Vec<_> = guards.chain(signers).filter_map(|clock| clock.runtime()).collect();
-
         let until_ms = world.now_ms() + ms;
         while world.now_ms() < until_ms {
             let delay_ms = struck_ms.map_or(0, |struck_ms| case.delay_after(world.now_ms() - struck_ms));
             if case.part == Part::Disk {
-                interlock_host::simulation::set_slow_disks(struck.clone(), Duration::from_millis(delay_ms));
+                // A process has a new runtime after its restart.
+                let guards = (1..)
+                    .zip(&world.guards)
+                    .filter(|(site, _)| case.strikes(*site).0)
+                    .map(|(_, it)| &it.clock);
+                let signers = (1..=3)
+                    .zip(&world.signers)
+                    .filter(|(site, _)| case.strikes(*site).1)
+                    .map(|(_, it)| &it.clock);
+                let struck: Vec<_> = guards.chain(signers).filter_map(|clock| clock.runtime()).collect();
+                interlock_host::simulation::set_slow_disks(struck, Duration::from_millis(delay_ms));
             }
             trace::at(world.now_ms());
             world.sim.step()?;
@@ -169,7 +183,7 @@ impl Fleet<'_> {
 
     fn votes(&self) -> Vec<KeyVotes> {
         let World { chains, signers, duties, .. } = &self.world;
-        let chains = chains.iter().zip(CHAINS).map(|(chain, (name, block_ms))| KeyVotes {
+        let chains = chains.iter().zip(chains_of(self.case)).map(|(chain, (name, block_ms))| KeyVotes {
             name,
             block_ms,
             votes: chain.votes.all(),

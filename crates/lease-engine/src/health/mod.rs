@@ -10,6 +10,7 @@ mod pace;
 mod presence;
 mod probe;
 mod reporter;
+mod stalls;
 mod trial;
 
 pub(crate) use pace::Wait;

@@ -2,6 +2,7 @@
 //!
 //! A standby measures this too. It waits for the holder, so its figure includes the holder's validator node.
 
+use super::stalls::{OwnTimes, Signing, Stalls};
 use interlock_core::Epoch;
 use interlock_core::cometbft::Position;
 use interlock_health::allowed_wait;
@@ -56,12 +57,16 @@ pub(super) struct Pace {
     open: Option<Wait>,
     pub(super) block_time: Option<Duration>,
     on_time_since: Option<u64>,
+    /// Of the open request.
+    pub(super) own: OwnTimes,
+    pub(super) stalls: Stalls,
 }
 
 impl Pace {
     pub(super) fn begin(&mut self, wait: Wait) {
         if !self.is_repeat(&wait) && !self.open.is_some_and(|open| open.is_same_request(&wait)) {
             self.open = Some(wait);
+            self.own = OwnTimes::default();
         }
     }
 
@@ -99,6 +104,20 @@ impl Pace {
         if block.waited > allowed_wait(self.block_time) {
             self.on_time_since = None;
         }
+    }
+
+    /// Like [`Self::record`], for a request that this process has signed without a wait for the lease.
+    pub(super) fn record_own(&mut self, wait: Wait) {
+        let is_repeat = self.is_repeat(&wait);
+        self.record(wait);
+        if is_repeat {
+            return;
+        }
+
+        let is_block_late = self.blocks[0].waited > allowed_wait(self.block_time);
+        let signing =
+            Signing { ended: wait.ended, took: wait.ended - wait.began, own: self.own, is_block_late };
+        self.stalls.record(signing, self.block_time);
     }
 
     fn median_interval(&self) -> Option<Duration> {

@@ -45,10 +45,23 @@ impl KeyBoard {
     }
 
     /// Records an answered request, and reports whether the key is late.
-    pub(crate) fn record_wait(&self, wait: Wait) {
+    pub(crate) fn record_wait(&self, wait: Wait, is_own: bool) {
         let mut pace = self.timings.pace.lock();
-        pace.record(wait);
-        self.reporter.set_late(self.key, pace.late_wait(wait.epoch, wait.ended).is_some());
+        if is_own {
+            pace.record_own(wait);
+        } else {
+            pace.record(wait);
+        }
+        let is_late = pace.late_wait(wait.epoch, wait.ended).is_some() || pace.stalls.need_trial();
+        self.reporter.set_late(self.key, is_late);
+    }
+
+    pub(crate) fn record_sync(&self, took: Duration) {
+        self.timings.pace.lock().own.sync += took;
+    }
+
+    pub(crate) fn record_signature(&self, took: Duration) {
+        self.timings.pace.lock().own.signature += took;
     }
 
     /// Lets trials measure the key store.
@@ -86,7 +99,7 @@ impl KeyTrial {
         let (sync, signature) =
             tokio::join!(self.disk.measure(TRIAL_PART_MAX), self.timings.signature_time());
 
-        let pace = self.timings.pace.lock();
+        let mut pace = self.timings.pace.lock();
         let late_wait = pace.late_wait(epoch, Instant::now());
         // A former holder may get no further request that would end its report.
         self.reporter.set_late(self.key, late_wait.is_some());
@@ -99,6 +112,7 @@ impl KeyTrial {
             late_wait_ms: late_wait.map(short_millis),
             longest_wait_ms: short_millis(pace.longest_wait(Instant::now())),
             on_time_since: pace.on_time_since(epoch),
+            stalls: pace.stalls.report(Instant::now()),
         }
     }
 }

@@ -178,13 +178,14 @@ impl LeasedSigner {
 
     /// Reports an answer to the guard cluster.
     pub fn report_signed(&self, report: SignedReport) {
+        let is_own = report.unreported.is_some() && report.made.is_some();
         drop(report.unreported);
         tracing::debug!(key = %self.name, asked = %report.asked, signed = report.made.is_some(), "answered");
         if let Some(made) = report.made {
             self.health.signed(made);
         }
         if let Some(wait) = report.wait {
-            self.health.record_wait(wait);
+            self.health.record_wait(wait, is_own);
         }
     }
 
@@ -321,7 +322,9 @@ impl LeasedSigner {
         in_flight: &mut InFlight,
     ) -> Result<SignatureFound, Refused> {
         let position = request.mark.position;
+        let since = Instant::now();
         let signed = self.key.sign(pending, permit).await?;
+        self.health.record_signature(since.elapsed());
         state.watermark.signed(&signed);
         let Signed { sign_bytes, signature, timestamp, extension, .. } = signed;
         self.record(kind_of(&request.intent), Some(position), &sign_bytes, &signature)?;
@@ -400,6 +403,7 @@ impl LeasedSigner {
         });
         let written = written.await;
         self.metrics.all.watermark_written.observe(since.elapsed());
+        self.health.record_sync(since.elapsed());
         match written {
             Ok(result) => Ok(result.inspect_err(|refusal| self.note_failure(refusal))?),
             Err(error) => {

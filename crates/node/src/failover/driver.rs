@@ -8,7 +8,7 @@ use crate::failover::outcome::{Event, FailedMoves, log_moves, log_stuck_keys};
 use crate::failover::overrun::{Freeze, ReportedSignature, confirm};
 use crate::failover::signer_health::{DuplicateSigner, LeaseMove, StuckKey};
 use crate::failover::tick::{Decisions, Detector, TickInput, give_way};
-use crate::leadership::hears_majority;
+use crate::leadership::{hears_majority, is_sole_voter};
 use crate::raft::Peers;
 use interlock_core::Verdict;
 use interlock_core::events::{Act, Note};
@@ -130,13 +130,18 @@ impl Running {
         let (appended, applied, answered_at) = {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
-            (metrics.last_log_index, metrics.last_applied.map(|at| at.index), metrics.last_quorum_acked)
+            let answered_at = metrics.last_quorum_acked.filter(|_| !is_sole_voter(&metrics));
+            (metrics.last_log_index, metrics.last_applied.map(|at| at.index), answered_at)
         };
         let sync_wait = self.peers.flushed.sync_wait().unwrap_or_default();
         let waited = self.commit_wait.look(appended, applied, now).max(sync_wait);
 
         let lease = Duration::from_millis(raft.config().election_timeout_max);
-        if waited > lease || answered_at.is_some_and(|at| at.elapsed() > lease) {
+        // Without a recent answer of a quorum, requests wait before they become entries.
+        let unanswered = answered_at.map(|at| at.elapsed()).filter(|age| *age > lease);
+        let delay = waited.max(unanswered.unwrap_or_default());
+        self.executor.cluster.leadership.memory().record_delay(delay, now);
+        if delay > lease {
             self.executor.findings.cluster_may_be_slow.notify_one();
         }
         waited * 3 <= Duration::from_millis(self.detector.settings.stalled_ms)

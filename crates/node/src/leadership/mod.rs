@@ -9,7 +9,7 @@
 mod agents;
 mod present;
 
-pub(crate) use present::{hears_majority, present_leader, wait_for_quorum};
+pub(crate) use present::{hears_majority, is_sole_voter, present_leader, wait_for_quorum};
 
 use crate::membership::{behind, listed, silence};
 use agents::AgentReports;

@@ -44,7 +44,7 @@ pub(crate) async fn wait_for_quorum(raft: &Raft) {
     }
 }
 
-fn is_sole_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
+pub(crate) fn is_sole_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.membership_config.membership().voter_ids().all(|voter| voter == metrics.id)
 }
 

@@ -374,7 +374,7 @@ async fn send_all(appender: Appender, waiting: Vec<Waiting>, unsynced: &mut Opti
                     }
                 };
                 if written.is_ok() {
-                    own_disk.committed(batch);
+                    own_disk.committed(batch, begun.elapsed());
                 }
                 written
             }

@@ -1,4 +1,4 @@
-//! Tells the planner if the leader's own disk hangs.
+//! Tells the planner how long commits take, and if the leader's own disk hangs.
 //!
 //! The other voters commit without this disk, and heartbeats need no disk, so they would not elect another leader. But
 //! once the queue for the disk is full, no key of the cluster can sign.
@@ -8,6 +8,7 @@ use interlock_planner::leader::Sign;
 use interlock_planner::times::DISK_HANGS;
 use interlock_store::Batch;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
 /// Checks whether this node's disk gets the committed batches.
@@ -24,7 +25,9 @@ impl OwnDisk {
     }
 
     /// Call this when a batch was committed.
-    pub(crate) fn committed(&self, batch: Batch) {
+    pub(crate) fn committed(&self, batch: Batch, took: Duration) {
+        self.leadership.memory().record_delay(took, Instant::now());
+
         let Ok(slot) = Arc::clone(&self.check_slot).try_acquire_owned() else { return };
         let leadership = self.leadership.clone();
         tokio::spawn(async move {

@@ -6,10 +6,10 @@ use crate::health::Monitor;
 use crate::sessions::{KEYS_AT_ONCE, KeyHealth, Session};
 use futures::future::join_all;
 use interlock_core::{Holder, KeyId, KeyRecord, KeyState};
-use interlock_health::{Fault, REPORT_KEYS_MAX};
-use interlock_planner::lease::{Measured, NodeLead, SignerTime, Trial};
+use interlock_health::{Fault, Part, REPORT_KEYS_MAX, STALLS_KEPT};
+use interlock_planner::lease::{Measured, NodeLead, SignerTime, Stall, Trial};
 use interlock_planner::times::{ANSWER_MAX, KEY_TRIAL_PAUSE, MEASURE_AGAIN, ROUTINE};
-use interlock_proto::v1::TrialResult;
+use interlock_proto::v1::{self, TrialResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -170,11 +170,21 @@ impl KeyTrials {
             debug!(target: "interlock::trial", key = %record.name, %process, ?round_trip, ?cluster, ?node, ?measured, "trial");
         }
 
-        let holder = others.remove(others.iter().position(|signer| signer.process == *holder)?);
+        let mut holder = others.remove(others.iter().position(|signer| signer.process == *holder)?);
         let has_share = |view: View<'_>| {
             Some(view.sessions.get(&holder.process)?.report.keys.get(&key)?.shares.is_some())
         };
         let is_split = self.executor.view(has_share) == Some(true);
+
+        for signer in others.iter_mut().chain([&mut holder]) {
+            let memory = self.health.cluster.leadership.memory();
+            // The key store of a split key is the other signers.
+            signer
+                .measured
+                .stalls
+                .retain(|stall| !(memory.explains(stall) || (is_split && stall.part == Part::KeyStore)));
+        }
+
         let not_included = holder.measured.on_time_since.and_then(|height| self.not_included(key, height));
         Some(Trial {
             epoch: record.epoch,
@@ -197,8 +207,25 @@ fn measured_of(result: &TrialResult) -> Measured {
         late_wait: result.late_wait_ms.map(ms),
         longest_wait: ms(result.longest_wait_ms),
         on_time_since: result.on_time_since,
-        stalls: Vec::new(),
+        stalls: result.stalls.iter().take(STALLS_KEPT).filter_map(stall_of).collect(),
     }
+}
+
+/// A part is blamed if it took at least half of the time.
+fn stall_of(wire: &v1::Stall) -> Option<Stall> {
+    let (part, takes_ms) = if wire.sync_ms >= wire.took_ms / 2 {
+        (Part::Disk, wire.sync_ms)
+    } else if wire.signature_ms >= wire.took_ms / 2 {
+        (Part::KeyStore, wire.signature_ms)
+    } else {
+        (Part::RoundTrip, wire.took_ms - wire.signature_ms)
+    };
+    Some(Stall {
+        at: Instant::now().checked_sub(ms(wire.ago_ms))?,
+        takes: ms(takes_ms),
+        part,
+        is_late: wire.late,
+    })
 }
 
 fn reports_late(session: &Session, key: KeyId) -> bool {

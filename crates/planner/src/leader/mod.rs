@@ -20,6 +20,7 @@ pub use follow::Holders;
 pub use suspicion::{Response, Suspicion};
 pub use trial::{NodeTime, NodeTrial};
 
+use crate::lease::{ClusterDelays, Stall};
 use crate::times::{REST, SEARCH_AGAIN, SETTLING, SHORT_REST, SLOW_LEADER, SUSPECTED_PAUSE, doubled};
 use crate::{Failover, LeaderFollows};
 use follow::Following;
@@ -140,6 +141,7 @@ pub struct Memory {
     /// How often in a row another leader then gave the leadership back.
     returns: usize,
     following: Following,
+    delays: ClusterDelays,
     /// The term that this node leads, and since when.
     leading: Option<(u64, Instant)>,
     seen: Observations,
@@ -338,6 +340,17 @@ impl Memory {
     /// The log says that an operator asked the leader of this term for a transfer.
     pub fn record_operator(&mut self, term: u64, now: Instant) {
         self.operator_asked = Some((term, now));
+    }
+
+    /// A request has waited this long for this leader, until now.
+    pub fn record_delay(&mut self, waited: Duration, now: Instant) {
+        self.delays.record(waited, now);
+    }
+
+    /// Whether the guard cluster may have caused the stall of a signer.
+    pub fn explains(&self, stall: &Stall) -> bool {
+        let Some((_, elected_at)) = self.leading else { return true };
+        self.delays.explain(stall, elected_at)
     }
 
     pub fn record_slow(&mut self, node_id: u64, now: Instant) {

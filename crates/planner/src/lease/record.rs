@@ -1,12 +1,9 @@
 //! Judges a signer by its recent votes. A part that stalls now and then is fast in most trials.
 
 use crate::times::{DELAY_MIN, REST, SAME_STALL};
-use interlock_health::Part;
+use interlock_health::{Part, STALLS_MIN};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
-
-/// Two stalls can be chance.
-const STALLS_MIN: usize = 3;
 
 /// A time in which a holder that is usually fast needed long for a signature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
