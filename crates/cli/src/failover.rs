@@ -10,7 +10,7 @@ use interlock_proto::v1::DrainOutcome;
 use serde::Serialize;
 
 #[derive(Debug, Args)]
-#[command(group(ArgGroup::new("maintenance").conflicts_with_all(["name", "to", "force", "fenced", "holder"])))]
+#[command(group(ArgGroup::new("maintenance").conflicts_with_all(["name", "to", "fenced", "holder"])))]
 pub(crate) struct FailoverArgs {
     /// Name of the key
     #[arg(value_parser = key_name, required_unless_present = "maintenance")]
@@ -18,12 +18,12 @@ pub(crate) struct FailoverArgs {
     /// Maintenance: move all leases off this signer, and keep them off
     #[arg(long, value_name = "SIGNER", group = "maintenance")]
     pub(crate) all_from: Option<String>,
-    /// End the maintenance of this signer; no lease moves
-    #[arg(long, value_name = "SIGNER", group = "maintenance")]
+    /// End the maintenance of this signer; only the leases of a primary return
+    #[arg(long, value_name = "SIGNER", group = "maintenance", conflicts_with = "force")]
     pub(crate) allow: Option<String>,
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
-    /// New holder; without it, the ready standby of the highest priority
+    /// New holder; without it, the best ready standby
     #[arg(long, value_name = "SIGNER")]
     pub(crate) to: Option<String>,
     /// Move the lease immediately, without a drain; if no standby is ready, to any connected signer of the key
@@ -59,6 +59,7 @@ struct FailoverView {
     drain_ms: Option<u64>,
     grant_ms: Option<u64>,
     already: bool,
+    warnings: Vec<String>,
 }
 
 pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
@@ -85,8 +86,9 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         expected_epoch: Some(epoch_of(&key)?),
         fencing_attestation: args.fenced.clone(),
     };
-    let moved = client.failover(request).await?;
-    output::show(args.output, &FailoverView::read(&key, &moved)?, |view| render(view, &moved))
+    let (moved, warnings) = client.failover_with_warnings(request).await?;
+    warnings.iter().for_each(|warning| output::note(warning));
+    output::show(args.output, &FailoverView::read(&key, &moved, warnings)?, |view| render(view, &moved))
 }
 
 /// Checks that `expected` still holds the lease. The request names a lease epoch and no signer, so without this check
@@ -137,7 +139,7 @@ pub(crate) fn drain_text(moved: &Moved) -> String {
 }
 
 impl FailoverView {
-    fn read(key: &v1::Key, moved: &Moved) -> Result<Self, CliError> {
+    fn read(key: &v1::Key, moved: &Moved, warnings: Vec<String>) -> Result<Self, CliError> {
         Ok(Self {
             key: key.name.clone(),
             key_name: key.name.clone(),
@@ -150,6 +152,7 @@ impl FailoverView {
             drain_ms: moved.drain_ms,
             grant_ms: moved.grant_ms,
             already: moved.already,
+            warnings,
         })
     }
 }

@@ -49,7 +49,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     }
     output::note(&format!("{signer} gets no lease until `interlock failover --allow {signer}`"));
     let before = held_by(&client, signer).await?;
-    let moves = stream::iter(&before).map(|key| move_lease(&client, key, &args.reason));
+    let moves = stream::iter(&before).map(|key| move_lease(&client, key, args));
     moves.buffer_unordered(FAILOVERS_AT_ONCE).count().await;
     // The state counts, not the answers: a lease may also have moved automatically, or after an unknown outcome.
     let held: Vec<String> = held_by(&client, signer).await?.into_iter().map(|key| key.name).collect();
@@ -66,14 +66,19 @@ async fn held_by(client: &OperatorClient, signer: &str) -> Result<Vec<v1::Key>, 
     Ok(keys)
 }
 
-async fn move_lease(client: &OperatorClient, key: &v1::Key, reason: &str) {
+async fn move_lease(client: &OperatorClient, key: &v1::Key, args: &FailoverArgs) {
     let request = v1::FailoverRequest {
         name: key.name.clone(),
-        reason: reason.to_owned(),
+        reason: args.reason.clone(),
+        force: args.force,
         expected_epoch: epoch_of(key).ok(),
         ..v1::FailoverRequest::default()
     };
-    if let Err(error) = client.failover(request).await {
-        output::note(&format!("{}: {error}", key.name));
+    let notes = match client.failover_with_warnings(request).await {
+        Ok((_, warnings)) => warnings,
+        Err(error) => vec![error.to_string()],
+    };
+    for note in notes {
+        output::note(&format!("{}: {note}", key.name));
     }
 }

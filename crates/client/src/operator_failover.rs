@@ -60,6 +60,14 @@ impl OperatorClient {
     /// Moves a lease. If an attempt had an unknown outcome and the next one is refused because the lease has moved,
     /// the result is `Unknown`: the first attempt may have moved it.
     pub async fn failover(&self, request: v1::FailoverRequest) -> Result<Moved, OperatorError> {
+        Ok(self.failover_with_warnings(request).await?.0)
+    }
+
+    /// Like [`Self::failover`]. Also returns what the operator should know about the new holder.
+    pub async fn failover_with_warnings(
+        &self,
+        request: v1::FailoverRequest,
+    ) -> Result<(Moved, Vec<String>), OperatorError> {
         let repeat = if request.expected_epoch.is_some() { Repeat::Always } else { Repeat::IfNotCommitted };
         let deadline = Instant::now() + self.patience.max(FAILOVER_PATIENCE);
         let limits = CallLimits { deadline, attempt_timeout: FAILOVER_TIMEOUT, repeat };
@@ -67,6 +75,7 @@ impl OperatorClient {
         let (response, after_unknown) = answered(self.leader.call(limits, call).await)?;
         match &response.outcome {
             Some(failover_response::Outcome::Lease(lease)) => moved(&response, lease)
+                .map(|moved| (moved, response.warnings.clone()))
                 .map_err(|error| OperatorError::Unknown { message: format!("malformed answer: {error}") }),
             Some(failover_response::Outcome::NotRunOut(v1::NotRunOut { holder, left_ms })) => {
                 let holder = holder.as_ref().map_or("its holder", |holder| holder.signer.as_str()).to_owned();

@@ -49,6 +49,11 @@ impl OperatorClient {
         self.change(request, |mut rpc, request| async move { rpc.set_signers(request).await }).await
     }
 
+    /// Sets the signer to which a key's lease returns.
+    pub async fn set_primary(&self, request: v1::SetPrimaryRequest) -> Result<Change, OperatorError> {
+        self.change(request, |mut rpc, request| async move { rpc.set_primary(request).await }).await
+    }
+
     /// Raises a key's record to what it may have signed elsewhere.
     pub async fn import_claim(&self, request: v1::ImportClaimRequest) -> Result<Change, OperatorError> {
         self.change(request, |mut rpc, request| async move { rpc.import_claim(request).await }).await

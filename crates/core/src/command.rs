@@ -3,8 +3,9 @@
 
 use crate::book::{
     RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS, RULES_WITH_MAINTENANCE,
-    RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS,
-    RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
+    RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
+    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS,
+    RULES_WITH_WITNESS,
 };
 use crate::generic::GenericClaim;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
@@ -258,6 +259,17 @@ pub enum Action {
     /// Applies to this key what the reports about other keys have shown (R39). The leader proposes it.
     #[n(21)]
     CheckHistory,
+    /// Names the signer to which the lease returns, or none (R37).
+    #[n(22)]
+    SetPrimary {
+        /// The record version that the sender saw.
+        #[n(0)]
+        expected_version: u64,
+        #[n(1)]
+        signer: Option<SignerId>,
+        #[n(2)]
+        reason: Reason,
+    },
 }
 
 fn is_empty<T>(list: &&Vec<T>) -> bool {
@@ -295,6 +307,7 @@ impl Action {
             | Self::Import { .. }
             | Self::SetPolicy { .. }
             | Self::SetSigners { .. }
+            | Self::SetPrimary { .. }
             | Self::Retire { .. }
             | Self::LiftQuarantine { .. }
             | Self::RaiseRules { .. }
@@ -316,6 +329,7 @@ impl Action {
             Self::SetAutomation { .. } | Self::Handover { grounds: Some(_), .. } => RULES_WITH_GROUNDS,
             Self::Remove { .. } => RULES_WITH_REMOVAL,
             Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
+            Self::SetPrimary { .. } => RULES_WITH_PRIMARY,
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { clusters, .. } if !clusters.is_empty() => RULES_WITH_KEPT_REPORTS,
             Self::Report { claim: Some(Claim::Generic(GenericClaim { pending: Some(_), .. })), .. }

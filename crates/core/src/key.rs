@@ -373,6 +373,19 @@ pub struct KeyRecord {
     /// otherwise, while older keys keep the default of their time. No rule reads this.
     #[cbor(n(17), skip_if = "core::ops::Not::not")]
     pub freezes_by_default: bool,
+    /// The signer that should have the lease. Invariant: it is registered. No approval depends on it.
+    #[n(18)]
+    pub primary: Option<Box<Primary>>,
+}
+
+/// See [`KeyRecord::primary`].
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
+pub struct Primary {
+    #[n(0)]
+    pub signer: SignerId,
+    /// An operator has moved the lease to another signer, so it does not return automatically.
+    #[n(1)]
+    pub is_suspended: bool,
 }
 
 /// See [`KeyRecord::old_history`].

@@ -51,6 +51,11 @@ fn grant(record: &mut KeyRecord, to: &Holder) -> Result<Verdict, Denial> {
     }
     record.holder = Some(to.clone());
     record.epoch = next;
+    if let Some(primary) = &mut record.primary
+        && primary.signer == to.signer
+    {
+        primary.is_suspended = false;
+    }
     Ok(Verdict::Granted(Grant { holder: to.clone(), epoch: next, previous }))
 }
 
@@ -91,7 +96,21 @@ pub(crate) fn handover(
         check_automation(record, grounds, cluster)?;
         cluster.check_rules(RULES_WITH_GROUNDS)?;
     }
-    grant(record, to)
+
+    let in_maintenance = cluster.in_maintenance();
+    let is_evacuated = matches!(&record.holder, Some(holder) if in_maintenance.contains(&holder.signer));
+    let verdict = grant(record, to)?;
+
+    // The choice of an operator stands. Maintenance is no choice of a place, and has its own end.
+    if let Some(primary) = &mut record.primary
+        && primary.signer != to.signer
+        && grounds != Some(&Grounds::Automatic)
+        && !is_evacuated
+        && !in_maintenance.contains(&primary.signer)
+    {
+        primary.is_suspended = true;
+    }
+    Ok(verdict)
 }
 
 /// R27. The key's own pause is checked before the pause of all keys.

@@ -2,21 +2,22 @@
 //!
 //! Each command names the record version that its sender saw and the complete new value, so a duplicate changes
 //! nothing. Every change ends an open window, because its holder uses the settings from when the window was opened. The
-//! exception is a pause of automation: it does not affect approvals, so the window stays open.
+//! exceptions are a pause of automation and the primary: they do not affect approvals, so the window stays open.
 
 use crate::book::{
-    ADDED_LATER, RULES_WITH_AUTOMATION, RULES_WITH_BAKERS, RULES_WITH_OLD_CLUSTER, RULES_WITH_UNSEEN_FROZEN,
-    Settings, quarantined,
+    ADDED_LATER, RULES_WITH_AUTOMATION, RULES_WITH_BAKERS, RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY,
+    RULES_WITH_UNSEEN_FROZEN, Settings, quarantined,
 };
 use crate::denial::Denial;
 use crate::ethereum;
 use crate::intent::Claim;
-use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy, Protocol};
+use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy, Primary, Protocol};
 use crate::key::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, SIGNERS_PER_KEY_MAX, WINDOW_HEIGHTS_MAX};
 use crate::rule::Rule;
 use crate::split;
 use crate::text::{Reason, SignerId};
 use crate::verdict::Verdict;
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
@@ -260,6 +261,32 @@ pub(crate) fn set_automation(
     Ok(Verdict::Changed { version: record.version })
 }
 
+/// Naming the same primary again ends its suspension.
+pub(crate) fn set_primary(
+    record: &mut KeyRecord,
+    expected: u64,
+    signer: Option<&SignerId>,
+    cluster: &Settings,
+) -> Result<Verdict, Denial> {
+    cluster.check_rules(RULES_WITH_PRIMARY)?;
+    if let Some(signer) = signer
+        && !record.is_registered(signer)
+    {
+        return Err(Denial::NotRegistered { signer: signer.clone() });
+    }
+    check_not_retired(record)?;
+
+    let primary = signer.map(|signer| Box::new(Primary { signer: signer.clone(), is_suspended: false }));
+    if record.primary == primary {
+        return Ok(already_done(record));
+    }
+    check_version(record, expected)?;
+
+    record.primary = primary;
+    record.version = record.version.saturating_add(1);
+    Ok(Verdict::Changed { version: record.version })
+}
+
 /// Refuses a list without the holder of an identity lease, because that holder signs until the lease expires. So an
 /// identity lease becomes free only by a release.
 fn check_identity_holder_stays(record: &KeyRecord, signers: &[SignerId]) -> Result<(), Denial> {
@@ -286,6 +313,7 @@ pub(crate) fn set_signers(
     check_version(record, expected)?;
     split::keep_only(record, signers)?;
     record.signers = Arc::from(signers);
+    record.primary.take_if(|primary| !signers.contains(&primary.signer));
     let verdict = finish_change(record);
     record.holder = record.holder.take().filter(|holder| signers.contains(&holder.signer));
     Ok(verdict)

@@ -108,6 +108,10 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
             let signers: Vec<_> = signers.iter().map(ToString::to_string).collect();
             format!("set signers to {} ({reason})", signers.join(", "))
         }
+        Action::SetPrimary { signer: Some(signer), reason, .. } => {
+            format!("set primary to {signer} ({reason})")
+        }
+        Action::SetPrimary { signer: None, reason, .. } => format!("remove the primary ({reason})"),
         Action::Retire { reason, .. } => format!("retire ({reason})"),
         Action::DiscardJump { reason, .. } => format!("discard the unconfirmed jump ({reason})"),
         Action::Remove { reason, .. } => format!("remove ({reason})"),

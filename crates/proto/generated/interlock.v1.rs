@@ -266,6 +266,34 @@ pub struct Key {
     /// this position, or after DiscardJumps. Only in ListKeys, ShowKey and GetKey.
     #[prost(message, optional, tag = "46")]
     pub unconfirmed_jump: ::core::option::Option<Claim>,
+    /// The signer to which the lease returns.
+    #[prost(string, optional, tag = "60")]
+    pub primary: ::core::option::Option<::prost::alloc::string::String>,
+    /// An operator has moved the lease to another signer, so it does not return automatically.
+    #[prost(bool, tag = "61")]
+    pub primary_suspended: bool,
+    /// Only in ShowKey, for a key with a lease.
+    #[prost(message, optional, tag = "62")]
+    pub placement: ::core::option::Option<Placement>,
+}
+/// What the leader plans for a lease. The texts are for people.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Placement {
+    /// Why the lease stays, or when it moves.
+    #[prost(string, tag = "1")]
+    pub decision: ::prost::alloc::string::String,
+    /// The ready standbys, the best one first. Then the others.
+    #[prost(message, repeated, tag = "2")]
+    pub ranking: ::prost::alloc::vec::Vec<RankedStandby>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RankedStandby {
+    #[prost(string, tag = "1")]
+    pub signer: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub ready: bool,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
 }
 /// The public part of one share of a split key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3102,7 +3130,7 @@ pub struct FreezeKeysRequest {
 pub struct FailoverRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Absent: the cluster chooses the healthy candidate of highest priority.
+    /// Absent: the cluster chooses the best standby.
     #[prost(string, optional, tag = "2")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
     /// At once: the holder is not asked to finish, and a candidate will do whose health is not known to be good.
@@ -3135,6 +3163,9 @@ pub struct FailoverResponse {
     /// It was so already: the signer asked for holds the lease, or an earlier attempt of the same request had moved it.
     #[prost(bool, tag = "7")]
     pub already: bool,
+    /// What the operator should know about the new holder.
+    #[prost(string, repeated, tag = "8")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "failover_response::Outcome", tags = "1, 2, 30")]
     pub outcome: ::core::option::Option<failover_response::Outcome>,
 }
@@ -3453,6 +3484,18 @@ pub struct SetSignersRequest {
     /// All of them, by falling priority.
     #[prost(string, repeated, tag = "3")]
     pub signers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetPrimaryRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub expected_version: u64,
+    /// Absent: the key has no primary.
+    #[prost(string, optional, tag = "3")]
+    pub signer: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
 }
@@ -4301,6 +4344,28 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SetSigners"));
             self.inner.unary(req, path, codec).await
         }
+        /// Names the signer to which the lease returns. Needs rule version 9.
+        pub async fn set_primary(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetPrimaryRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/SetPrimary",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "SetPrimary"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Raises a key's record to what the key may have signed elsewhere.
         pub async fn import_claim(
             &mut self,
@@ -4714,6 +4779,11 @@ pub mod operator_server {
         async fn set_signers(
             &self,
             request: tonic::Request<super::SetSignersRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
+        /// Names the signer to which the lease returns. Needs rule version 9.
+        async fn set_primary(
+            &self,
+            request: tonic::Request<super::SetPrimaryRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
         /// Raises a key's record to what the key may have signed elsewhere.
         async fn import_claim(
@@ -5698,6 +5768,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetSignersSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/SetPrimary" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetPrimarySvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::SetPrimaryRequest>
+                    for SetPrimarySvc<T> {
+                        type Response = super::ChangeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetPrimaryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::set_primary(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetPrimarySvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

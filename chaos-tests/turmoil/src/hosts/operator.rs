@@ -59,6 +59,10 @@ pub(crate) enum Order {
         key: String,
         signers: Vec<String>,
     },
+    SetPrimary {
+        key: String,
+        signer: String,
+    },
     SaveBackup,
     /// Reads the status of the leader into this place.
     Status(Rc<RefCell<Option<v1::NodeStatusResponse>>>),
@@ -214,6 +218,7 @@ async fn obey(
             change(&client, Goal::Add(v1::NewMember { node_id: id, peer_address, client_address })).await
         }
         Order::RemoveNode { id } => change(&client, Goal::Remove(id)).await,
+        Order::SetPrimary { key, signer } => set_primary(&client, key, signer).await,
         Order::SetSigners { key, signers } => set_signers(&client, key, signers).await,
         Order::SaveBackup => client.save_backup().await.map_err(text).map(|bytes| {
             *backup.borrow_mut() = Some(bytes);
@@ -276,6 +281,18 @@ async fn set_signers(client: &OperatorClient, name: String, signers: Vec<String>
         reason: "an exercise".to_owned(),
     };
     client.set_signers(request).await.map(|change| format!("version {}", change.version)).map_err(text)
+}
+
+async fn set_primary(client: &OperatorClient, name: String, signer: String) -> Result<String, String> {
+    let shown = client.show_key(&KeySelector::Name(name)).await.map_err(text)?;
+    let v1::Key { key_id, version, .. } = shown.key.ok_or("the answer has no key")?;
+    let request = v1::SetPrimaryRequest {
+        key_id,
+        expected_version: version,
+        signer: Some(signer),
+        reason: "an exercise".to_owned(),
+    };
+    client.set_primary(request).await.map(|change| format!("version {}", change.version)).map_err(text)
 }
 
 /// Tries until it is done: nobody else does it.

@@ -75,6 +75,8 @@ pub(super) enum Course {
     Hour,
     /// Slow for 1.5 s in every 6 s.
     Stalling,
+    /// Slow only at the start. The holder is the primary of the CometBFT keys.
+    Once,
 }
 
 /// One slow part, written like `disk holder 550 sudden`.
@@ -133,6 +135,7 @@ impl Case {
                 }
             }
         }
+        cases.push(case(Part::Link, Place::Holder, 5_000, Course::Once));
         cases
     }
 
@@ -143,6 +146,7 @@ impl Case {
             Course::Sudden => LASTS_MS,
             Course::Creeping => RAMP_MS + LASTS_MS,
             Course::Alternating => 5 * MINUTE_MS,
+            Course::Once => MINUTE_MS + LASTS_MS,
             Course::Hour => 60 * MINUTE_MS,
         }
     }
@@ -162,7 +166,10 @@ impl Case {
             Course::Creeping => self.delay_ms * ms.min(RAMP_MS) / RAMP_MS,
             Course::Alternating if ms / MINUTE_MS % 2 == 1 => 0,
             Course::Stalling if ms % STALL_EVERY_MS >= STALL_MS => 0,
-            Course::Sudden | Course::Stalling | Course::Alternating | Course::Hour => self.delay_ms,
+            Course::Once if ms >= STALL_MS => 0,
+            Course::Sudden | Course::Once | Course::Stalling | Course::Alternating | Course::Hour => {
+                self.delay_ms
+            }
         }
     }
 

@@ -50,6 +50,12 @@ impl SlowOutcome {
             self.violations.push(format!("{moves} leases moved, and {elections} terms passed"));
         }
 
+        let returns =
+            self.lease_moves.iter().filter(|cause| cause.starts_with("return to the primary")).count();
+        if case.course == Course::Once && returns != super::CHAINS.len() {
+            self.violations.push(format!("{returns} leases returned to their primary"));
+        }
+
         // A restart or an election ends what is known about an idle part.
         if case.events.is_some() || case.course == Course::Stalling {
             return;

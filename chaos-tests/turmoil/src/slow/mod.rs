@@ -14,10 +14,10 @@ pub use judge::SlowOutcome;
 pub use sweep::{plot, sweep};
 
 use crate::hosts::operator::Order;
-use crate::plan::Plan;
+use crate::plan::{Plan, signer_name};
 use crate::world::World;
 use crate::{entropy, trace};
-use case::{Part, Place};
+use case::{Course, Part, Place};
 use interlock_node::config::Timing;
 use interlock_proto::v1::NodeStatusResponse;
 use judge::KeyVotes;
@@ -61,6 +61,11 @@ pub fn run(case: Case, trace_file: Option<&Path>) -> Fallible<SlowOutcome> {
     let mut fleet = Fleet { network: Network::hold(&world, case), world, case, struck_ms: None };
 
     let before = fleet.settle()?;
+    if case.course == Course::Once {
+        for key in &fleet.world.keys {
+            fleet.world.operator.order(Order::SetPrimary { key: key.name.clone(), signer: signer_name(0) });
+        }
+    }
     let struck_ms = fleet.world.now_ms();
     trace::take_moves();
     trace::note(format_args!("slow: {case}"));

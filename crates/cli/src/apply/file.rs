@@ -45,6 +45,7 @@ pub(crate) struct KeySection {
     pub(crate) testnet_run: Option<NonZeroU32>,
     pub(crate) public_key: String,
     pub(crate) signers: Vec<String>,
+    pub(crate) primary: Option<String>,
     max_jump: Option<u64>,
     lock_rule: Option<bool>,
     window_heights: Option<u64>,
@@ -177,6 +178,11 @@ impl KeySection {
             Identity::new(signer, Role::Signer)?;
             signers.push(signer.parse()?);
         }
+        if let Some(primary) = &self.primary
+            && !self.signers.contains(primary)
+        {
+            return Err(format!("the primary {primary:?} is not in `signers`").into());
+        }
         let defaults = Policy::of(chain.protocol());
         Ok(AddKey {
             name: self.name.parse()?,
@@ -215,6 +221,7 @@ impl KeySection {
             testnet_run: NonZeroU32::new(key.testnet_run),
             public_key,
             signers: key.signers.clone(),
+            primary: key.primary.clone(),
             max_jump: Some(key.max_jump_heights).filter(|value| *value != defaults.max_jump_heights),
             lock_rule: Some(key.lock_rule).filter(|value| *value != defaults.lock_rule),
             window_heights: Some(key.window_heights).filter(|value| *value != defaults.window_heights),

@@ -180,14 +180,28 @@ async fn update(
     };
     // A new signer may be too old for a shared key, so the key stops being shared first.
     let is_policy_first = found.shared && !wanted.policy.shared;
+    let mut version = found.version;
     if is_policy_first {
-        signers.expected_version = client.set_policy(policy.clone()).await?.version;
+        version = client.set_policy(policy.clone()).await?.version;
     }
     if signers.signers != found.signers {
-        policy.expected_version = client.set_signers(signers).await?.version;
+        signers.expected_version = version;
+        version = client.set_signers(signers).await?.version;
     }
     if !is_policy_first && wanted.policy != plan::policy_of(found) {
-        client.set_policy(policy).await?;
+        policy.expected_version = version;
+        version = client.set_policy(policy).await?.version;
+    }
+
+    // A primary that an operator has suspended is no difference, so it stays suspended.
+    if wanted.section.primary != found.primary {
+        let primary = v1::SetPrimaryRequest {
+            key_id: found.key_id.clone(),
+            expected_version: version,
+            signer: wanted.section.primary.clone(),
+            reason: reason.to_owned(),
+        };
+        client.set_primary(primary).await?;
     }
     Ok(())
 }

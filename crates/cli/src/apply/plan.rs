@@ -1,4 +1,4 @@
-//! Compares a keys file with the guard cluster. A plan can only set signers and policies: no step lowers a watermark,
+//! Compares a keys file with the guard cluster. A plan can only set signers, primaries and policies: no step lowers a watermark,
 //! changes the state of a key, or removes one.
 
 use super::file::{KeySection, WantedKey};
@@ -63,16 +63,17 @@ pub(super) fn policy_of(key: &v1::Key) -> Policy {
 
 /// Each setting that differs, as `name: before -> after`.
 pub(super) fn changes(wanted: &WantedKey, found: &v1::Key) -> Vec<String> {
-    let before = settings(&found.signers, policy_of(found));
-    let after = settings(&wanted.section.signers, wanted.policy);
+    let before = settings(&found.signers, found.primary.as_deref(), policy_of(found));
+    let after = settings(&wanted.section.signers, wanted.section.primary.as_deref(), wanted.policy);
     let differences = before.into_iter().zip(after).filter(|(before, after)| before != after);
     differences.map(|((name, before), (_, after))| format!("{name}: {before} -> {after}")).collect()
 }
 
-fn settings(signers: &[String], policy: Policy) -> [(&'static str, String); 6] {
+fn settings(signers: &[String], primary: Option<&str>, policy: Policy) -> [(&'static str, String); 7] {
     let Policy { max_jump_heights, lock_rule, window_heights, lease_ttl_ms, shared } = policy;
     [
         ("signers", signers.join(", ")),
+        ("primary", primary.unwrap_or("(none)").to_owned()),
         ("max_jump", max_jump_heights.to_string()),
         ("lock_rule", lock_rule.to_string()),
         ("window_heights", window_heights.to_string()),

@@ -51,7 +51,7 @@ struct Subject {
 }
 
 pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
-    let args = &with_keys_file(args.clone())?;
+    let (args, primary) = &with_keys_file(args.clone())?;
     let subject = subject(args)?;
     let request = request(args, &subject)?;
     let reach = reach_text(&subject.claim);
@@ -84,19 +84,31 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
             output::note(&quarantine_advice(&args.name, args.old_cluster));
         }
         policy_advice(args, &key).for_each(|advice| output::note(&advice));
+        if primary.is_some() && key.primary.is_none() {
+            let request = v1::SetPrimaryRequest {
+                key_id: key.key_id,
+                expected_version: key.version,
+                signer: primary.clone(),
+                reason: "keys file".to_owned(),
+            };
+            // The validator may be stopped now, and the key signs without a primary too.
+            if let Err(error) = client.set_primary(request).await {
+                output::note(&format!("the primary is not set: {error}; run `interlock apply` later"));
+            }
+        }
     }
     let view = ChangeView::of(Some(&args.name), &change);
     output::show(args.output, &view, |view| format!("{}\n", view.key_id))
 }
 
-/// Fills in what the keys file of `--from` says about the key.
-fn with_keys_file(args: KeyAddArgs) -> Result<KeyAddArgs, CliError> {
-    let Some(path) = &args.from else { return Ok(args) };
+/// Fills in what the keys file of `--from` says about the key. Also returns its primary.
+fn with_keys_file(args: KeyAddArgs) -> Result<(KeyAddArgs, Option<String>), CliError> {
+    let Some(path) = &args.from else { return Ok((args, None)) };
     let key = apply::file::read(path)?.into_iter().find(|key| key.section.name == args.name);
     let missing = || wrong_argument("--name", &args.name, format!("{} has no such key", path.display()));
     let WantedKey { section, policy, .. } = key.ok_or_else(missing)?;
     let on_off = |is_on| Some(if is_on { OnOff::On } else { OnOff::Off });
-    Ok(KeyAddArgs {
+    let args = KeyAddArgs {
         protocol: section.protocol,
         chain_id: Some(section.chain_id),
         testnet_run: section.testnet_run,
@@ -110,7 +122,8 @@ fn with_keys_file(args: KeyAddArgs) -> Result<KeyAddArgs, CliError> {
             shared: on_off(policy.shared),
         },
         ..args
-    })
+    };
+    Ok((args, section.primary))
 }
 
 /// What may keep a new key from signing its first messages.

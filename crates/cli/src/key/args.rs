@@ -272,7 +272,7 @@ pub(crate) struct KeySignersArgs {
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
     /// A signer that may hold the lease; repeat, highest priority first. A holder that is not listed loses the lease
-    #[arg(long = "signer", value_name = "SIGNER", required_unless_present_any = ["add", "remove"])]
+    #[arg(long = "signer", value_name = "SIGNER", required_unless_present_any = ["add", "remove", "primary", "no_primary"])]
     pub(crate) signers: Vec<String>,
     /// Add this signer with the lowest priority
     #[arg(long, value_name = "SIGNER", conflicts_with = "signers")]
@@ -280,6 +280,12 @@ pub(crate) struct KeySignersArgs {
     /// Remove this signer. If it is the holder, it loses the lease
     #[arg(long, value_name = "SIGNER", conflicts_with = "signers")]
     pub(crate) remove: Vec<String>,
+    /// The lease returns to this signer once it has been ready for a while
+    #[arg(long, value_name = "SIGNER", conflicts_with_all = ["signers", "add", "remove"])]
+    pub(crate) primary: Option<String>,
+    /// The lease no longer returns to any signer
+    #[arg(long, conflicts_with_all = ["signers", "add", "remove", "primary"])]
+    pub(crate) no_primary: bool,
     /// Reason, for the audit trail
     #[arg(long)]
     pub(crate) reason: String,

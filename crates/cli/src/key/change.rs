@@ -167,6 +167,9 @@ fn lease_after(shared: bool, given: Option<u32>, before: Option<u32>) -> Result<
 
 pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
+    if args.primary.is_some() || args.no_primary {
+        return primary(args).await;
+    }
     check_signers("--signer", &args.signers)?;
     check_signers("--add", &args.add)?;
     check_signers("--remove", &args.remove)?;
@@ -189,6 +192,25 @@ pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
         reason: args.reason.clone(),
     };
     let change = client.set_signers(request).await?;
+    changed(args.output, &args.name, &text, &change)
+}
+
+async fn primary(args: &KeySignersArgs) -> Result<(), CliError> {
+    check_signers("--primary", args.primary.as_slice())?;
+    let client = connect(&args.operator)?;
+    let key = read_key(&client, &args.name).await?;
+
+    let request = v1::SetPrimaryRequest {
+        key_id: key.key_id,
+        expected_version: key.version,
+        signer: args.primary.clone(),
+        reason: args.reason.clone(),
+    };
+    let change = client.set_primary(request).await?;
+    let text = match &args.primary {
+        Some(signer) => format!("set to return to {signer}"),
+        None => "without a primary".to_owned(),
+    };
     changed(args.output, &args.name, &text, &change)
 }
 

@@ -9,6 +9,7 @@ mod check_stopped;
 mod explain;
 mod future;
 mod lift_quarantine;
+mod placement_view;
 mod read_validator;
 mod signer_names;
 mod transfer;

@@ -1,6 +1,7 @@
 //! A key in the output. Programs depend on the JSON names, so they must not change.
 
 use super::chain_view::ChainView;
+use super::placement_view::PlacementView;
 use crate::automation;
 use crate::error::CliError;
 use crate::key::future::future_watermark;
@@ -67,6 +68,8 @@ pub(crate) struct KeyView {
     pub(crate) activity: Option<ActivityView>,
     /// Null: no signer says that it has a share of the key.
     split: Option<SplitView>,
+    #[serde(flatten)]
+    placement: PlacementView,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -248,6 +251,7 @@ impl KeyView {
             troubles: is_known.then_some(troubles),
             activity: activity.map(ActivityView::read).transpose()?,
             split: SplitView::read(key),
+            placement: PlacementView::read(key),
         })
     }
 
@@ -401,6 +405,7 @@ pub(crate) fn render_key(key: &KeyView) -> String {
     let run = key.testnet_run.map(|run| ("testnet run", run.to_string()));
     lines
         .iter()
+        .chain(&key.placement.lines())
         .chain(&run)
         .chain(&split)
         .chain(&chain)

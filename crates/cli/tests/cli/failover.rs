@@ -266,3 +266,28 @@ impl Drop for Follow {
         let _status = self.0.wait();
     }
 }
+
+#[test]
+fn a_primary_comes_from_the_keys_file_and_waits_after_the_failover_of_an_operator() {
+    let (guard, _signers, chain) = world();
+    let file = guard.scratch.run("apply --print --config operator.toml").stdout;
+    guard.scratch.write("keys.toml", &format!("{file}primary = \"alpha\"\n"));
+    guard.json("apply keys.toml --yes");
+
+    let moved = once_caught_up(&guard, "failover val --reason test");
+    assert!(moved["warnings"].to_string().contains("does not return to the primary alpha"), "{moved}");
+    assert_eq!(guard.json("apply keys.toml --check"), json!([]));
+    let shown = guard.json("key show val");
+    assert_eq!(
+        (&shown["primary_suspended"], &shown["ranking"][0]["signer"]),
+        (&json!(true), &json!("alpha"))
+    );
+
+    guard.json("key signers val --primary alpha --reason done");
+    until("the plan to return", || {
+        guard.json("key show val")["plan"].to_string().contains("return to the primary")
+    });
+    guard.json("key signers val --no-primary --reason test");
+    assert_eq!(guard.json("key show val")["primary"], Value::Null);
+    chain.end();
+}

@@ -95,6 +95,8 @@ const RULES_WITH_DEFAULT_FREEZE: u32 = 8;
 pub const RULES_WITH_EVENTS: u32 = 8;
 /// A restored cluster keeps facts with their origin. A restore puts this rule version in force.
 const RULES_WITH_FACTS: u32 = 9;
+/// A key can have a primary.
+pub const RULES_WITH_PRIMARY: u32 = 9;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -446,6 +448,9 @@ fn change(
         Action::SetSigners { expected_version, signers, reason: _ } => {
             operator::set_signers(record, *expected_version, signers)
         }
+        Action::SetPrimary { expected_version, signer, reason: _ } => {
+            operator::set_primary(record, *expected_version, signer.as_ref(), settings)
+        }
         Action::SetShare { signer, share } => split::set_share(record, signer, *share, settings),
         Action::Witness { signer, seen: _ } => witness::accept(record, signer, settings),
         Action::Retire { expected_version, reason } => operator::retire(record, *expected_version, reason),
@@ -485,5 +490,6 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         shares: None,
         is_starting: false,
         freezes_by_default: false,
+        primary: None,
     }
 }

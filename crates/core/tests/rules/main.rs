@@ -14,6 +14,7 @@ mod filepv;
 mod golden;
 mod lock;
 mod oracle;
+mod primary;
 mod properties;
 mod regressions;
 mod reports;

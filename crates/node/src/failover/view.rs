@@ -52,7 +52,11 @@ impl<'a> View<'a> {
             record,
             processes: processes.collect(),
             slow_parts: &self.slow_parts,
-            primary: None,
+            primary: record
+                .primary
+                .as_ref()
+                .filter(|primary| !primary.is_suspended)
+                .map(|primary| &primary.signer),
             in_maintenance: &self.in_maintenance,
             is_paused: self.is_all_paused || record.automation_paused.is_some(),
         }

@@ -5,7 +5,7 @@ use crate::service::Shared;
 use crate::service::operator::invalid;
 use crate::sessions::{KeyHealth, Session};
 use interlock_core::{Holder, KeyId, KeyRecord, SignerId};
-use interlock_planner::lease::{Facts, Memory, Standby, needs_force, rank};
+use interlock_planner::lease::{Facts, Flaw, Memory, Standby, needs_force, plan, rank};
 use interlock_proto::v1;
 use tonic::Status;
 
@@ -58,6 +58,50 @@ pub(super) fn check_still_there(
         Err(Status::failed_precondition(format!(
             "the new holder became unavailable during the drain: {state}; the lease did not move"
         )))
+    })
+}
+
+/// What an operator should know about the signer that gets the lease.
+pub(super) fn warning(shared: &Shared, key: KeyId, record: &KeyRecord, to: &Holder) -> Option<String> {
+    with_choice(shared, (key, record), false, |choice| {
+        match choice.ranking().into_iter().find(|standby| standby.process == to)?.flaw? {
+            // It is ready, so that failure is over.
+            Flaw::Failed(_) => None,
+            flaw => Some(format!("{} {flaw}", to.signer)),
+        }
+    })
+}
+
+/// The ranking, and what the planner decides now. `None`: the key has no lease.
+pub(super) fn placement(shared: &Shared, key: KeyId, record: &KeyRecord) -> Option<v1::Placement> {
+    if record.policy.shared {
+        return None;
+    }
+
+    with_choice(shared, (key, record), false, |choice| {
+        let mut ranking = Vec::new();
+        for Standby { process, flaw } in choice.ranking() {
+            let signer = process.signer.to_string();
+            let text = match flaw {
+                Some(flaw) => format!("{signer} {flaw}"),
+                None => format!("{signer} is ready"),
+            };
+            ranking.push(v1::RankedStandby { signer, ready: true, text });
+        }
+
+        for signer in record.signers.iter() {
+            let holds = matches!(&record.holder, Some(holder) if holder.signer == *signer);
+            if !holds && choice.facts.ready_process(signer).is_none() {
+                ranking.push(v1::RankedStandby {
+                    signer: signer.to_string(),
+                    ready: false,
+                    text: choice.signer_state(signer),
+                });
+            }
+        }
+
+        let decision = plan(&choice.facts, &choice.memory).decision.explain(&choice.facts);
+        Some(v1::Placement { decision: format!("the lease {decision}"), ranking })
     })
 }
 

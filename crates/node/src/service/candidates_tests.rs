@@ -1,14 +1,16 @@
 //! Which process gets the lease in a failover by an operator.
 
-use super::candidates::check_still_there;
+use super::candidates::{check_still_there, placement};
 use super::failover::failover;
 use crate::failover::testing::{acquire, freeze, holder, reason, report};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, Holder, KeyId, Policy};
+use interlock_health::{Part, SlowPart, Subject};
+use interlock_planner::times::MEASURE_AGAIN;
 use interlock_proto::v1::failover_response::Outcome;
 use interlock_proto::{Identity, Role, not_committed_of, v1};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tonic::{Code, Status};
 
 /// The first process of alpha has the lease, but no session.
@@ -142,5 +144,38 @@ async fn a_refusal_names_what_the_standby_lacks() {
         node.connect(&holder("beta", 1), &[key], report);
         let status = ask(&node, request(Some("beta"), false)).await.unwrap_err();
         assert!(status.message().contains(cause), "{status}");
+    }
+}
+
+/// Bug: maintenance gave all leases to a standby that `status` called too slow.
+#[tokio::test]
+async fn a_standby_that_would_lose_blocks_needs_force_only_while_the_holder_works() {
+    for (is_holder_well, force) in [(true, false), (true, true), (false, false)] {
+        let (node, key) = held(Policy::default()).await;
+        let beta = holder("beta", 1);
+        node.connect(&holder("alpha", 1), &[key], KeyReport { fit: is_holder_well, ..report(None) });
+        node.connect(&beta, &[key], report(None));
+
+        let subject = Subject::Signer(beta.signer);
+        let part = SlowPart {
+            subject,
+            part: Part::Disk,
+            takes: Duration::from_millis(900),
+            block_time: None,
+            loses_blocks: true,
+        };
+        for turn in 0..20 {
+            let at = Instant::now() + MEASURE_AGAIN * turn;
+            node.findings.slow_parts.lock().record(Some(KeyId([9; 32])), vec![part.clone()], at);
+        }
+
+        let text = "beta would lose blocks: a sync on beta takes 900 ms";
+        assert_eq!(placement(&node, key, &node.record(key)).unwrap().ranking[0].text, text);
+        let answer = ask(&node, request(None, force)).await;
+        if is_holder_well && !force {
+            assert!(answer.unwrap_err().message().starts_with(text));
+        } else {
+            assert_eq!(answer.unwrap().warnings, [text]);
+        }
     }
 }

@@ -38,6 +38,7 @@ pub(super) async fn failover(
     if let Some(refused) = automation::refuse_if_unexpired(shared, key, &record, grounds.as_ref()) {
         return Ok(answer(refused, record.holder.as_ref(), None));
     }
+    let warning = candidates::warning(shared, key, &record, &to);
     // A fenced holder cannot finish its height, so there is no drain.
     let is_drained = !request.force && grounds.is_none();
     let moving = is_drained.then(|| shared.drains.begin(key, &who.to_string(), &to)).transpose();
@@ -60,7 +61,8 @@ pub(super) async fn failover(
         Verdict::Granted(grant) => {
             let lease = Outcome::Lease(lease_to_wire(Some(&grant.holder), grant.epoch));
             let grant_ms = Some(millis(granting.elapsed()));
-            v1::FailoverResponse { grant_ms, ..answer(lease, previous, waited) }
+            let warnings = warning.into_iter().chain(suspension(shared, key)).collect();
+            v1::FailoverResponse { grant_ms, warnings, ..answer(lease, previous, waited) }
         }
         Verdict::AlreadyDone { epoch, .. } => {
             let lease = Outcome::Lease(lease_to_wire(Some(&to), *epoch));
@@ -109,6 +111,13 @@ fn decided_already(request: &v1::FailoverRequest, record: &KeyRecord) -> Option<
     }
 }
 
+fn suspension(shared: &Shared, key: KeyId) -> Option<String> {
+    let primary = shared.state.read(|applied| applied.state.key(key)?.primary.clone())?;
+    primary.is_suspended.then(|| {
+        format!("the lease does not return to the primary {} until you move it back", primary.signer)
+    })
+}
+
 fn answer(
     outcome: Outcome,
     previous: Option<&Holder>,
@@ -121,6 +130,7 @@ fn answer(
         drain_ms: waited.map(|(_, waited)| millis(waited)),
         grant_ms: None,
         already: false,
+        warnings: Vec::new(),
     }
 }
 

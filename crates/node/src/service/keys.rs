@@ -70,6 +70,14 @@ impl KeyChange for v1::SetSignersRequest {
     }
 }
 
+impl KeyChange for v1::SetPrimaryRequest {
+    fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
+        let signer = signers(self.signer.as_slice())?.pop();
+        let (expected_version, reason) = (self.expected_version, reason(who, &self.reason)?);
+        command(cluster, &self.key_id, Action::SetPrimary { expected_version, signer, reason })
+    }
+}
+
 impl KeyChange for v1::ImportClaimRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
         let claim = claim_from_wire(self.claim.as_ref())?;

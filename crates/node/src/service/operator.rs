@@ -236,7 +236,9 @@ impl Operator for OperatorService {
         caller(&request, READ)?;
         let (key, record) = find_key(&self.shared, request.get_ref()).await?;
         let cluster_id = self.shared.local.cluster.0.to_vec();
+        let placement = super::candidates::placement(&self.shared, key, &record);
         let mut key = self.shared.state.read(|applied| with_evidence(&applied.state, key, &record));
+        key.placement = placement;
         condition::add_troubles(&self.shared, std::slice::from_mut(&mut key)).await;
         let automation = Some(self.shared.automation());
         Ok(Response::new(v1::GetKeyResponse { cluster_id, key: Some(key), automation }))
@@ -308,6 +310,10 @@ impl Operator for OperatorService {
     }
 
     async fn set_signers(&self, request: Request<v1::SetSignersRequest>) -> Reply<v1::ChangeResponse> {
+        self.change(request).await
+    }
+
+    async fn set_primary(&self, request: Request<v1::SetPrimaryRequest>) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }
 

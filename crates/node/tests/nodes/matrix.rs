@@ -76,6 +76,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/SaveBackup                                 ob
     interlock.v1.Operator/SetAutomation                              o
     interlock.v1.Operator/SetPolicy                                  o
+    interlock.v1.Operator/SetPrimary                                 o
     interlock.v1.Operator/SetSigners                                 o
     interlock.v1.Operator/ShowKey                                    ov
     interlock.v1.Operator/UnfreezeKey                                o

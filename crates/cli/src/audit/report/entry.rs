@@ -168,6 +168,7 @@ fn change(action: &Action) -> Option<Change> {
             unsigned("share-reported", Some(format!("signer {signer}: {what}")))
         }
         Action::SetPolicy { reason, .. } => signed("policy-set", reason, None),
+        Action::SetPrimary { reason, signer, .. } => signed("primary-set", reason, names(signer.as_slice())),
         Action::SetSigners { reason, signers, .. } => signed("signers-set", reason, names(signers)),
         Action::SetAutomation { paused: Some(_), reason, .. } => signed("automation-paused", reason, None),
         Action::SetAutomation { paused: None, reason, .. } => signed("automation-resumed", reason, None),

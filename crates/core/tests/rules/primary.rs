@@ -1,0 +1,100 @@
+//! The primary of a key, and its suspension.
+
+use crate::build::{CLUSTER, COMETBFT, Machine, holder, key_id, reason, signer};
+use interlock_core::{Action, Command, Grounds, KeyId, KeyRecord, Policy, Rule};
+
+fn record(machine: &Machine) -> &KeyRecord {
+    machine.state.key(key_id(COMETBFT)).unwrap()
+}
+
+fn change_cluster(machine: &mut Machine, action: Action) {
+    assert!(
+        !machine.apply(&Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action }).is_denied()
+    );
+}
+
+fn set_signers(machine: &mut Machine, count: u8) {
+    let expected_version = record(machine).version;
+    machine.act(
+        COMETBFT,
+        Action::SetSigners {
+            expected_version,
+            signers: (0..count).map(signer).collect(),
+            reason: reason(""),
+        },
+    );
+}
+
+fn set_primary(machine: &mut Machine, number: Option<u8>) -> Rule {
+    let expected_version = record(machine).version;
+    machine
+        .act(
+            COMETBFT,
+            Action::SetPrimary { expected_version, signer: number.map(signer), reason: reason("") },
+        )
+        .rule()
+}
+
+/// Signer 0 of three has the lease.
+fn under(newest: u32) -> Machine {
+    let mut machine = Machine::holding(10, Policy::default());
+    for rules in machine.state.rule_version() + 1..=newest {
+        change_cluster(&mut machine, Action::RaiseRules { expected_rules: rules - 1, rules });
+    }
+    set_signers(&mut machine, 3);
+    machine
+}
+
+fn is_suspended_after_move(machine: &mut Machine, to: u8, grounds: Option<Grounds>) -> bool {
+    let expected_epoch = record(machine).epoch;
+    let action = Action::Handover { expected_epoch, to: holder(to, 1), reason: reason(""), grounds };
+    assert_eq!(machine.act(COMETBFT, action).rule(), Rule::LeaseGranted);
+    record(machine).primary.as_ref().unwrap().is_suspended
+}
+
+#[test]
+fn a_primary_needs_rule_version_9_and_is_always_registered() {
+    assert_eq!(set_primary(&mut under(8), Some(2)).number(), 41);
+
+    let mut machine = under(9);
+    assert_eq!(set_primary(&mut machine, Some(2)), Rule::KeyChanged);
+    let stale = Action::SetPrimary {
+        expected_version: record(&machine).version - 1,
+        signer: None,
+        reason: reason(""),
+    };
+    assert!(machine.act(COMETBFT, stale).is_denied());
+
+    set_signers(&mut machine, 2);
+    assert_eq!(record(&machine).primary, None);
+    assert_eq!(set_primary(&mut machine, Some(2)).number(), 20);
+}
+
+#[test]
+fn only_the_choice_of_an_operator_suspends_a_primary() {
+    let mut machine = under(9);
+    set_primary(&mut machine, Some(2));
+    let automatic = || Some(Grounds::Automatic);
+    for (to, grounds, expected) in
+        [(1, automatic(), false), (0, None, true), (1, automatic(), true), (2, None, false), (0, None, true)]
+    {
+        assert_eq!(is_suspended_after_move(&mut machine, to, grounds), expected, "to {to}");
+    }
+    set_primary(&mut machine, Some(2));
+    assert!(!is_suspended_after_move(&mut machine, 1, automatic()));
+
+    for number in [0, 2] {
+        let mut machine = under(9);
+        set_primary(&mut machine, Some(2));
+        change_cluster(
+            &mut machine,
+            Action::SetMaintenance {
+                expected_version: 0,
+                signer: signer(number),
+                begins: true,
+                reason: reason(""),
+            },
+        );
+        assert!(!is_suspended_after_move(&mut machine, 1, None), "{number} is in maintenance");
+    }
+}
