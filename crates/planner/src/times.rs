@@ -29,7 +29,7 @@ pub const SAME_STEP: Duration = Duration::from_millis(500);
 pub const BLOCK_MAX: Duration = Duration::from_secs(15);
 /// One order to drain holds for this long. So a holder whose leader dies signs again within its answer deadline.
 pub const DRAIN: Duration = Duration::from_secs(2);
-/// On a chain with longer blocks, the order is renewed up to this time. Until then, a holder that hangs is not replaced.
+/// On a chain with longer blocks, the order is renewed up to this time. A holder that hangs stays that long.
 pub const DRAIN_MAX: Duration = Duration::from_secs(4);
 
 // The leadership.
@@ -63,7 +63,7 @@ pub const SUSPECTED_PAUSE: Duration = Duration::from_millis(100);
 pub const MEASURE_AGAIN: Duration = Duration::from_secs(5);
 /// A finding ends if two such trials have not confirmed it.
 pub const FINDING_LASTS: Duration = MEASURE_AGAIN.saturating_mul(2);
-/// A part loses blocks until no trial has found that for this long. Each change of this verdict ends or starts an alarm.
+/// A part loses blocks until no trial has found that for this long. Each change ends or starts an alarm.
 pub const LOSS_LASTS: Duration = Duration::from_secs(30);
 /// Without a sign of delay, the guard nodes and one key get a trial this often. So a slow standby is found too.
 pub const ROUTINE: Duration = Duration::from_secs(30);

@@ -1,5 +1,5 @@
-//! Compares a keys file with the guard cluster. A plan can only set signers, primaries and policies: no step lowers a watermark,
-//! changes the state of a key, or removes one.
+//! Compares a keys file with the guard cluster. A plan can only set signers, primaries and policies: no step lowers
+//! a watermark, changes the state of a key, or removes one.
 
 use super::file::{KeySection, WantedKey};
 use interlock_client::KeyState;

@@ -46,7 +46,10 @@ pub(super) struct Stalls {
 impl Stalls {
     pub(super) fn record(&mut self, signing: Signing, block_time: Option<Duration>) {
         let was_stalled = std::mem::replace(&mut self.is_stalled, signing.took > stall_after(block_time));
-        let continues = matches!(self.all.front(), Some(newest) if was_stalled || signing.ended < newest.first_at + APART);
+        let continues = match self.all.front() {
+            Some(newest) => was_stalled || signing.ended < newest.first_at + APART,
+            None => false,
+        };
         if !continues {
             if !self.is_stalled {
                 return;

@@ -157,7 +157,7 @@ impl Moving {
         DrainOutcome::TimedOut
     }
 
-    /// Call this if the lease stays. A holder that has finished then signs again, without waiting for the end of its order.
+    /// Call this if the lease stays. A holder that has finished then signs again, before the end of its order.
     pub(crate) fn cancel(&self) {
         if let Some(PlannedMove { asked: Some((holder, epoch, answer)), .. }) =
             self.drains.table.lock().get(&self.key)

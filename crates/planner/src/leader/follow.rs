@@ -30,7 +30,7 @@ pub(super) struct Following {
     tried_at: Option<Instant>,
     /// The term of the leader that this node chose, and until when that must last.
     on_probation: Option<(u64, Instant)>,
-    /// Moves in a row that did not last. This node may not see the cause, such as an agent that does not reach the voter.
+    /// Moves in a row that did not last. This node may not see the cause, such as an older agent.
     failures: u32,
 }
 

@@ -84,7 +84,7 @@ pub struct Voter {
 pub struct HeardKeys {
     /// A signer has a session with every node that it reaches.
     pub of_signers: u64,
-    /// An agent calls a follower only if it does not reach the leader. So a follower with fewer may be as good a leader.
+    /// An agent calls a follower only if it does not reach the leader. So a follower with fewer may be as good.
     pub of_agents: u64,
 }
 

@@ -62,7 +62,7 @@ impl ClusterDelays {
         }
     }
 
-    /// Whether the guard cluster may have caused half of a stall. About the time before its election, a leader knows nothing.
+    /// Whether the guard cluster may have caused half of a stall. A leader knows only the time since its election.
     pub fn explain(&self, stall: &Stall, elected_at: Instant) -> bool {
         if stall.part != Part::RoundTrip {
             return false;

@@ -1,4 +1,4 @@
-//! Runs the files of `tests/scenarios`. Lines with `#` explain, indented lines are results, and the others are commands.
+//! Runs the files of `tests/scenarios`. Lines with `#` explain, indented lines are results, and others are commands.
 //!
 //! `INTERLOCK_REWRITE_SCENARIOS=1` writes the results again. Read the difference.
 
