@@ -1,4 +1,4 @@
-//! Decides where each key signs, and which guard node leads (ADR 0051).
+//! Decides where each key signs, and which guard node leads (ADR 0048).
 //!
 //! ```text
 //! sessions, trials, witness, disks ──facts──▶ plan(facts, memory) ──moves──▶ the executor in `node`

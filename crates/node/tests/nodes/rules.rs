@@ -67,14 +67,13 @@ async fn rules_are_raised_when_every_voter_knows_them_and_not_before() {
     assert!(refused.iter().all(|(rule, _)| *rule == 41), "shared keys need rules of version 5: {refused:?}");
     let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
     assert_eq!(again, v1::RulesInForce { rules: 5, already: false });
+    let newest = interlock_core::book::RULES_NEWEST;
+    for rules in 6..=newest {
+        let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
+        assert_eq!(again, v1::RulesInForce { rules, already: false });
+    }
     let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 6, already: false });
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 7, already: false });
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 8, already: false });
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 8, already: true }, "nobody knows more");
+    assert_eq!(again, v1::RulesInForce { rules: newest, already: true }, "nobody knows more");
     assert_eq!(allow_windows(&cluster, &key).await, None);
     shared::are_used_by_all_their_signers(&cluster).await;
     a_late_copy_adds_no_removed_key(&cluster).await;
