@@ -35,7 +35,7 @@ fn wire() -> v1::Key {
 #[test]
 fn the_json_keeps_its_names() {
     let json = serde_json::to_value(KeyView::read(&wire()).unwrap()).unwrap();
-    let expected = serde_json::json!({
+    let mut expected = serde_json::json!({
         "name": "val", "key_name": "val", "key_id": "01".repeat(32), "chain_id": "demo-1", "testnet_run": null,
         "public_key": BASE64.encode([2; 32]), "state": "active", "signers": ["alpha", "beta"],
         "holder": "alpha", "holder_signer": "alpha", "incarnation": "03".repeat(16), "epoch": 4,
@@ -48,6 +48,11 @@ fn the_json_keeps_its_names() {
             "payload": "0505",
         }],
     });
+    // More fields would exceed the recursion limit of the macro.
+    expected["primary_suspended"] = false.into();
+    for field in ["primary", "plan", "ranking"] {
+        expected[field] = serde_json::Value::Null;
+    }
     assert_eq!(json, expected);
 }
 

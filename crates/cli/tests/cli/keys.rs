@@ -21,11 +21,12 @@ fn the_life_of_a_key() {
     let again = guard.scratch.run(&add("val", KEY));
     assert!(again.code == 0 && again.stdout == added.stdout, "the same again is done already: {again:?}");
 
-    let key = guard.json("key show val");
+    let mut key = guard.json("key show val");
     assert_eq!(key["key_id"], added.stdout.trim());
     assert_eq!((&key["public_key"], &key["floor_height"]), (&KEY.into(), &7.into()));
     assert_eq!(key["signers"], serde_json::json!(["alpha", "beta"]));
     assert!(key["holder"].is_null() && key["approved"].is_null(), "{key}");
+    assert!(key["plan"].take().is_string() && key["ranking"].take().is_array(), "only `key show` has them");
     assert_eq!(guard.json("key list"), serde_json::json!([key]));
 
     let frozen = guard.json("key freeze val --reason drill");

@@ -211,7 +211,7 @@ fn after_a_restore_new_keys_sign_only_as_the_operator_stated() {
             format!("add --name {} --protocol ethereum --public-key {}", name(key + 3), public_key(key + 3));
         let added =
             done(&guard, &all(&format!("{add} --signer alpha --at-slot 9 --at-epochs 1/2 {statement}")));
-        let advice = ["is quarantined", "interlock key import"].map(|part| added.stderr.contains(part));
+        let advice = ["is quarantined", "It says what is missing"].map(|part| added.stderr.contains(part));
         assert_eq!(advice, [key != 4, key == 2], "{added:?}");
     }
     let (waits, signs) = ("quarantined", "active");
