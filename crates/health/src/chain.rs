@@ -124,6 +124,11 @@ fn assess_small_loss(chain: &ChainFacts, key: &Subject, had_it: bool) -> Option<
 
 /// R13 refuses a vote that is too far above the last one. Only an operator can say that the height is true.
 fn assess_return(facts: &KeyFacts<'_>, chain: &ChainFacts, key: &Subject) -> Option<Problem> {
+    // An import would count as the statement after a restore. That needs a margin, which the lift names (R39).
+    if facts.record.state.name() == interlock_core::StateName::Quarantined {
+        return None;
+    }
+
     let (record, height) = (facts.record, chain.blocks.last()?.height);
     let limit = record.policy.max_jump_heights;
     let is_far = height.saturating_sub(record.reach_height()) > limit - limit / 4;

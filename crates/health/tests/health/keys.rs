@@ -306,6 +306,21 @@ fn the_approvals_of_a_key_count_after_it_became_shared() {
     assert_eq!(world.look().activity.last_signature.map(|position| position.height()), Some(900));
 }
 
+/// Bug: the advised import had no margin, and counted as the statement about a lost signer.
+#[test]
+fn a_quarantined_key_is_not_told_to_import_the_height_of_its_chain() {
+    use interlock_core::witness::{Block, Outcome};
+    use interlock_health::{ChainFacts, Standing};
+    let quarantined = KeyState::Quarantined { reason: "lost".parse().unwrap(), frozen: None };
+    for (state, is_told) in [(KeyState::Active, true), (quarantined, false)] {
+        let mut world = World::new(KeyType::Cometbft);
+        let blocks = [Block { height: 900_000, unix_seconds: 0, outcome: Outcome::NotIncluded }].into();
+        world.chain = Some(ChainFacts { blocks, standing: Some(Standing::InSet), ..ChainFacts::default() });
+        world.record.state = state;
+        assert_eq!(world.look().problems.iter().any(|problem| problem.kind == Kind::JumpAhead), is_told);
+    }
+}
+
 #[test]
 fn what_the_chain_shows_is_named_once() {
     use interlock_core::witness::{Block, Outcome};
