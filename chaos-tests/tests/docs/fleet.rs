@@ -2,8 +2,7 @@
 //! lost one. Each key has its own two hosts. The test prints how long each restore takes.
 
 use std::fs;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
@@ -242,13 +241,7 @@ impl Fleet {
 
             let rpc = Rpc::new(&key.chain_id(), &key.ed25519().verifying_key(), 4);
             rpc.commit(key.height.try_into().unwrap());
-            self.runtime.spawn(Arc::clone(&rpc).serve(listener));
-            self.runtime.spawn(async move {
-                loop {
-                    tokio::time::sleep(Duration::from_secs(5)).await;
-                    rpc.refresh();
-                }
-            });
+            self.runtime.spawn(rpc.serve(listener));
         }
     }
 }
