@@ -2,7 +2,8 @@
 //! lost one. Each key has its own two hosts. The test prints how long each restore takes.
 
 use std::fs;
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
@@ -241,7 +242,13 @@ impl Fleet {
 
             let rpc = Rpc::new(&key.chain_id(), &key.ed25519().verifying_key(), 4);
             rpc.commit(key.height.try_into().unwrap());
-            self.runtime.spawn(rpc.serve(listener));
+            self.runtime.spawn(Arc::clone(&rpc).serve(listener));
+            self.runtime.spawn(async move {
+                loop {
+                    tokio::time::sleep(Duration::from_secs(5)).await;
+                    rpc.refresh();
+                }
+            });
         }
     }
 }

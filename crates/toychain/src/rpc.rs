@@ -130,6 +130,13 @@ impl Rpc {
         });
     }
 
+    /// Gives the newest block the present time. So a test can keep one height, and the chain does not look halted.
+    pub fn refresh(&self) {
+        self.blocks.send_modify(|blocks| {
+            blocks.times.insert(blocks.latest(), crate::block::clock_of(0));
+        });
+    }
+
     /// The committed heights without the vote of our validator, and the newest height that can no longer get one.
     pub fn missed(&self) -> (Vec<i64>, i64) {
         let blocks = self.blocks.borrow();
