@@ -20,6 +20,8 @@ enum Event {
     Add(u32),
     Retire(u32),
     Remove(u32),
+    /// The key is removed again at once. Single events rarely give that order, and a key that has signed stays.
+    AddByMistake(u32),
     Lift(u32),
     Backup,
     /// From the last backup, with or without the local watermarks as sources.
@@ -33,6 +35,7 @@ fn event() -> impl Strategy<Value = Event> {
         5 => (0..RUNS).prop_map(Event::Add),
         3 => (0..RUNS).prop_map(Event::Retire),
         1 => (0..RUNS).prop_map(Event::Remove),
+        1 => (0..RUNS).prop_map(Event::AddByMistake),
         1 => (0..RUNS).prop_map(Event::Lift),
         1 => Just(Event::Backup),
         1 => any::<bool>().prop_map(Event::Restore),
@@ -114,6 +117,10 @@ impl World {
                     run,
                     Action::Remove { expected_version: self.version(run), reason: reason("wrong") },
                 );
+            }
+            Event::AddByMistake(run) => {
+                self.play(Event::Add(run));
+                self.play(Event::Remove(run));
             }
             Event::Lift(run) => {
                 let lift = Action::LiftQuarantine {
