@@ -17,6 +17,8 @@ pub(super) struct Unsigned {
     since: Instant,
     by: Holder,
     epoch: Epoch,
+    /// The holder's node began this height more than `stalled_ms` after the standby's.
+    began_late: bool,
 }
 
 impl Unsigned {
@@ -39,9 +41,14 @@ impl Unsigned {
     /// How long after `since` the holder counts as stalled.
     pub(super) fn patience(&self, facts: &Facts<'_>, holder: &KeyHealth, since: Instant) -> Duration {
         // The standby still has an open request, so a move saves a vote. That of another standby may be just on time.
+        // A node that began the height late has had its time, and would be late with this step too.
         let stalled = Duration::from_millis(facts.settings.stalled_ms);
         if facts.others().any(|standby| *standby.id == self.by && self.is_open_at(standby, facts.record)) {
-            return stalled;
+            return if self.began_late && holder.asked < Some(self.position) {
+                Duration::ZERO
+            } else {
+                stalled
+            };
         }
 
         // The standby has refused. If its node was only early, the holder's node asks within this block. After a move,
@@ -106,11 +113,21 @@ impl Blame {
             return Some(before);
         }
 
-        let requests =
-            facts.others().filter_map(|standby| Some((self.request(standby.health?)?, standby.id)));
+        let requests = facts.others().filter_map(|standby| Some((self.request(standby.health?)?, standby)));
         let owed = requests.filter(|(position, _)| self.is_owed(facts, *position));
         let (position, by) = owed.min_by_key(|(position, _)| *position)?;
-        Some(Unsigned { position, since: facts.now, by: by.clone(), epoch: record.epoch })
+        let began_late = self.lead_of(facts, by) > Some(Duration::from_millis(facts.settings.stalled_ms));
+        Some(Unsigned { position, since: facts.now, by: by.id.clone(), epoch: record.epoch, began_late })
+    }
+
+    /// How much earlier the standby's node began the height that the holder's node is in.
+    fn lead_of(&self, facts: &Facts<'_>, standby: &Process<'_>) -> Option<Duration> {
+        let holder = facts.holder()?.health?;
+        let standby = standby.health?;
+        if holder.asked?.height != standby.asked?.height || standby.height_at? < self.since {
+            return None;
+        }
+        holder.height_at?.checked_duration_since(standby.height_at?)
     }
 
     /// The request to a standby that counts, open or refused.

@@ -162,8 +162,10 @@ impl Trial {
             return None;
         }
 
-        // A standby refuses after its `hold_ms`, so its wait can be shorter than the delay.
-        let loses_blocks = waited.max(lead) >= self.allowed() * LOSS_FACTOR;
+        // A standby's wait can be shorter than the delay. It refuses after its `hold_ms`, and a node that waits for a
+        // whole block falls behind too.
+        let limit = self.allowed() * LOSS_FACTOR;
+        let loses_blocks = waited.max(lead) >= limit.min(self.block_time().unwrap_or(limit));
         Some(SlowPart { loses_blocks, ..self.part(&self.holder, Part::ValidatorNode, lag) })
     }
 

@@ -110,11 +110,7 @@ fn each_single_event_stays_within_its_budget() {
         world.command(event);
         world.command("run 80 blocks");
 
-        let mut budget = if world.block_ms == 1_000 { of_short } else { of_long };
-        // If the chain waits longer than the node is late, the first such block looks like one with an early standby.
-        if event.ends_with("late node") && world.precommit_ms > 2_400 {
-            budget += 1;
-        }
+        let budget = if world.block_ms == 1_000 { of_short } else { of_long };
         assert!(world.lost <= budget && world.moves == 1, "{}", world.transcript);
     }
 }

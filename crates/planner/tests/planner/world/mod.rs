@@ -53,7 +53,7 @@ pub(crate) struct World {
     random: SplitMix,
     events: BTreeSet<(u64, Event)>,
 
-    pub(crate) precommit_ms: u64,
+    precommit_ms: u64,
     height: u64,
     signed: Option<Position>,
     /// For each open height with a precommit: whether it reaches the block.
