@@ -54,3 +54,9 @@ fn a_disk_that_stalls_now_and_then_loses_its_leases() {
     let outcome = passed("disk holder 550 stalling");
     assert!(has(&outcome.lease_moves, "now and then, a sync on alpha"), "{outcome:#?}");
 }
+
+#[test]
+fn a_standby_whose_node_asks_early_costs_no_vote() {
+    let outcome = passed("validator-node follower-and-standby 20 sudden uneven");
+    assert!(outcome.missed.values().all(|missed| *missed == 0), "{outcome:#?}");
+}

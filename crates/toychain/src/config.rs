@@ -18,6 +18,10 @@ pub struct ChainConfig {
     pub block_interval_ms: u64,
     /// Longest wait of a height for our precommit. Values below `block_interval_ms` have no effect.
     pub precommit_wait_ms: u64,
+    /// A node requests its precommit no earlier than this time into the height, as on Celestia.
+    pub precommit_pause_ms: u64,
+    /// This node leaves out the pause at every other height. On Celestia, a node does that if it was a moment late.
+    pub hasty_node: Option<usize>,
     /// After this wait for an answer, a node closes the connection.
     pub answer_timeout_ms: u64,
     /// After this time without a message, a node sends a ping. By default, two thirds of the answer timeout.
@@ -36,6 +40,8 @@ impl ChainConfig {
             first_height: 1,
             block_interval_ms: 100,
             precommit_wait_ms: 1_000,
+            precommit_pause_ms: 0,
+            hasty_node: None,
             answer_timeout_ms: 5_000,
             ping_interval_ms: 3_333,
             rpc: None,

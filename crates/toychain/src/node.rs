@@ -3,6 +3,7 @@
 //! A refusal is final for its step. After a transport error, the node waits until its signer connects again, and
 //! repeats the request, until the chain has advanced or there were too many retries.
 
+use crate::Step;
 use crate::block;
 use crate::error::ChainError;
 use crate::event::{DoubleSignOutcome, Event};
@@ -83,7 +84,12 @@ impl Node {
 
     async fn sign_height(&mut self) {
         let height = *self.heights.borrow_and_update();
+        let began = Instant::now();
         for step in block::steps_at(height) {
+            if *step == Step::Precommit {
+                self.pause_before_precommit(height, began).await;
+            }
+
             let request = block::request(height, *step, self.index, &self.validator_address());
             for _ in 0..RETRIES_MAX {
                 self.ensure_link().await;
@@ -97,6 +103,14 @@ impl Node {
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
+        }
+    }
+
+    async fn pause_before_precommit(&self, height: i64, began: Instant) {
+        let config = &self.shared.config;
+        let is_hasty = config.hasty_node == Some(self.index) && height % 2 == 0;
+        if config.precommit_pause_ms > 0 && !is_hasty {
+            tokio::time::sleep_until((began + Duration::from_millis(config.precommit_pause_ms)).into()).await;
         }
     }
 

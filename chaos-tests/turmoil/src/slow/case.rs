@@ -87,6 +87,8 @@ pub struct Case {
     pub(super) delay_ms: u64,
     pub(super) course: Course,
     pub(super) has_five_nodes: bool,
+    /// The nodes of the last chain pause before their precommits, but that of the first standby often does not.
+    pub(super) is_uneven: bool,
     /// The seed of restarts, elections and commands beside the slow part.
     pub(super) events: Option<u64>,
 }
@@ -99,6 +101,7 @@ impl Case {
             delay_ms,
             course,
             has_five_nodes: false,
+            is_uneven: false,
             events: None,
         };
         let mut cases = vec![
@@ -131,11 +134,20 @@ impl Case {
             for place in places {
                 cases.push(case(part, place, 550, Course::Stalling));
                 for course in [Course::Sudden, Course::Stalling] {
-                    cases.push(Self { events: Some(cases.len() as u64), ..case(part, place, 550, course) });
+                    let events = Some(cases.len() as u64);
+                    cases.push(Self { events, is_uneven: true, ..case(part, place, 550, course) });
                 }
             }
         }
         cases.push(case(Part::Link, Place::Holder, 5_000, Course::Once));
+
+        for part in [Part::Disk, Part::Link, Part::ValidatorNode] {
+            for place in [Place::Holder, Place::FollowerAndStandby] {
+                for delay_ms in [20, 750, 2_000] {
+                    cases.push(Self { is_uneven: true, ..case(part, place, delay_ms, Course::Sudden) });
+                }
+            }
+        }
         cases
     }
 
@@ -201,6 +213,9 @@ impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let five = if self.has_five_nodes { " five" } else { "" };
         write!(f, "{} {} {} {}{five}", word(self.part), word(self.place), self.delay_ms, word(self.course))?;
+        if self.is_uneven {
+            f.write_str(" uneven")?;
+        }
         self.events.map_or(Ok(()), |seed| write!(f, " events {seed}"))
     }
 }
@@ -213,7 +228,8 @@ impl FromStr for Case {
             Some((text, seed)) => (text, Some(seed.parse()?)),
             None => (text, None),
         };
-        let words: Vec<&str> = text.split(' ').collect();
+        let is_uneven = text.ends_with(" uneven");
+        let words: Vec<&str> = text.trim_end_matches(" uneven").split(' ').collect();
         let ([part, place, delay_ms, course] | [part, place, delay_ms, course, "five"]) = words[..] else {
             return Err(format!("{text:?}: write a case like \"disk holder 550 sudden\"").into());
         };
@@ -224,6 +240,7 @@ impl FromStr for Case {
             delay_ms: delay_ms.parse()?,
             course,
             has_five_nodes: words.len() == 5,
+            is_uneven,
             events,
         })
     }

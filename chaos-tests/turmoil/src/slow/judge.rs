@@ -14,6 +14,8 @@ const LEASES: usize = 4;
 pub(super) struct KeyVotes {
     pub(super) name: &'static str,
     pub(super) block_ms: u64,
+    /// Before each precommit.
+    pub(super) pause_ms: u64,
     pub(super) votes: Vec<Vote>,
 }
 
@@ -78,8 +80,9 @@ impl SlowOutcome {
         }
     }
 
-    fn judge_key(&mut self, case: Case, struck_ms: u64, KeyVotes { name, block_ms, votes }: &KeyVotes) {
-        let limit_ms = VOTE_MAX_MS.min(*block_ms);
+    fn judge_key(&mut self, case: Case, struck_ms: u64, key: &KeyVotes) {
+        let KeyVotes { name, block_ms, pause_ms, votes } = key;
+        let limit_ms = (pause_ms + VOTE_MAX_MS).min(*block_ms);
         let ends = struck_ms..struck_ms + case.lasts_ms();
         let blocks: Vec<&Vote> =
             votes.iter().filter(|vote| ends.contains(&(millis(vote.began) + limit_ms))).collect();
@@ -94,6 +97,8 @@ impl SlowOutcome {
 
         let is_right = match case.place {
             _ if (blocks.len() as u64) < case.lasts_ms() / block_ms * 9 / 10 => false,
+            // A standby never costs a vote. Those of a split key are also its cosigners.
+            Place::FollowerAndStandby if case.events.is_none() && *name != "split" => missed_ms.is_empty(),
             _ if case.events.is_some() || case.course == Course::Stalling => {
                 missed_ms.iter().all(|ms| *ms < case.settled_ms())
             }

@@ -32,6 +32,8 @@ type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
 /// The CometBFT keys, with their block times in ms.
 const CHAINS: [(&str, u64); 3] = [("split", 1_000), ("whole", 1_000), ("whole-6s", 6_000)];
+/// Longer than `stalled_ms`, and than one order to drain.
+const PRECOMMIT_PAUSE_MAX_MS: u64 = 2_400;
 
 /// With events, the seed also chooses the block time of the last chain.
 fn chains_of(case: Case) -> [(&'static str, u64); 3] {
@@ -122,6 +124,12 @@ fn start<'a>(case: Case, seed: u64, directory: &Path) -> Fallible<World<'a>> {
         chain.config.block_interval_ms = block_ms;
         chain.config.precommit_wait_ms = 0;
     }
+    if case.is_uneven
+        && let Some(chain) = world.chains.last_mut()
+    {
+        chain.config.precommit_pause_ms = PRECOMMIT_PAUSE_MAX_MS.min(chain.config.block_interval_ms * 2 / 5);
+        chain.config.hasty_node = Some(1);
+    }
     for client in &mut world.clients {
         client.steady_epoch = Some(Duration::from_secs(1));
     }
@@ -191,9 +199,12 @@ impl Fleet<'_> {
         let chains = chains.iter().zip(chains_of(self.case)).map(|(chain, (name, block_ms))| KeyVotes {
             name,
             block_ms,
+            pause_ms: chain.config.precommit_pause_ms,
             votes: chain.votes.all(),
         });
         let others = [("generic", signers[0].votes.all()), ("shared", duties.borrow().votes.all())];
-        chains.chain(others.map(|(name, votes)| KeyVotes { name, block_ms: 1_000, votes })).collect()
+        chains
+            .chain(others.map(|(name, votes)| KeyVotes { name, block_ms: 1_000, pause_ms: 0, votes }))
+            .collect()
     }
 }
