@@ -219,7 +219,8 @@ fn rules_8() -> State {
     state
 }
 
-/// Adds what is new in rule version 9: the evidence of older restores as facts, statements, a sibling and an added key.
+/// Adds what is new in rule version 9: the evidence of older restores as facts, statements, a sibling, an added key
+/// and a primary.
 fn rules_9() -> State {
     let floor = |height| Claim::Cometbft(CometbftClaim::floor(height));
     let statement = |scope| Statement { claim: floor(96_000), scope, is_confirmed: true };
@@ -238,9 +239,12 @@ fn rules_9() -> State {
         key,
         action: Action::Report { signer: signer(0), claim, clusters: Vec::new() },
     };
+    let primary =
+        Action::SetPrimary { expected_version: 1, signer: Some(signer(1)), reason: reason("large") };
     let commands = [
         AddKey { old_cluster: Some(OldCluster::Never), ..add_key(36, Policy::default()) }
             .into_command(cluster),
+        Command { cluster, key: key_id(36), action: primary },
         report(key_id(COMETBFT), Some(floor(1_000))),
         report(KeyId::of_cluster(cluster), None),
     ];
