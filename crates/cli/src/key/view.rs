@@ -405,11 +405,11 @@ pub(crate) fn render_key(key: &KeyView) -> String {
     let run = key.testnet_run.map(|run| ("testnet run", run.to_string()));
     lines
         .iter()
-        .chain(&key.placement.lines())
         .chain(&run)
         .chain(&split)
         .chain(&chain)
         .chain(&copy)
+        .chain(&key.placement.lines())
         .map(|(name, value)| format!("{name:<12}  {value}\n"))
         .collect()
 }
