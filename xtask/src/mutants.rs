@@ -31,6 +31,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     // The mutants are built in a copy of the sources. They must not reach the build directory of the real ones.
     let mut command = Command::new(install(&root)?);
     command.current_dir(&root).env("CARGO_TARGET_DIR", "target").env("CARGO_INCREMENTAL", "1");
+    // Only the failure matters, and the search for a smaller example takes minutes.
+    command.env("PROPTEST_MAX_SHRINK_ITERS", "0");
     command.args(["mutants", "--workspace", "--output"]).arg(&output);
     if !options.all {
         let diff = output.join("changes.diff");
