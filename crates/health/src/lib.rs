@@ -4,7 +4,7 @@
 //! metrics, the webhook and the probes only select and print them.
 //!
 //! A part is healthy if work went through it recently. If there was no work, it is idle. No result of this crate
-//! decides what may be signed. Only [`allowed_wait`] has an effect on leases.
+//! decides what may be signed. Only [`allowed_wait`] and [`times`] have an effect on leases.
 //!
 //! | Facts about | Gathered by | Judged by |
 //! |---|---|---|
@@ -30,6 +30,7 @@ mod shares;
 mod signers;
 mod slow;
 mod support;
+pub mod times;
 pub mod uptime;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
@@ -52,5 +53,5 @@ pub use report::{
 };
 pub use rhythm::LOOK_EVERY;
 pub use signers::{Link, SignerFacts};
-pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, TRIAL_PART_MAX, allowed_wait, stall_after};
+pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, allowed_wait, stall_after};
 pub use support::{Feature, Release};

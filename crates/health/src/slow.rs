@@ -1,15 +1,9 @@
 //! The one measure of slowness: how long a validator node waits for the signatures of a block, against the block time.
 
 use crate::problem::{Kind, Problem, Subject};
+use crate::times::{ALLOWED_MAX, ALLOWED_MIN, TRIAL_PART_MAX};
 use std::fmt;
 use std::time::Duration;
-
-/// A shorter wait is never late. A busy machine or one lost packet causes as much.
-const ALLOWED_MIN: Duration = Duration::from_millis(250);
-/// However long its blocks are, a chain waits only about this long for the last votes.
-const ALLOWED_MAX: Duration = Duration::from_secs(1);
-/// A trial does not wait longer for one part.
-pub const TRIAL_PART_MAX: Duration = Duration::from_secs(1);
 
 /// A part is blamed after this many stalls. Two can be chance.
 pub const STALLS_MIN: usize = 3;

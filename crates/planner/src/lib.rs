@@ -21,7 +21,7 @@ pub mod leader;
 pub mod lease;
 mod settings;
 mod slow_parts;
-pub mod times;
 
+pub use interlock_health::times;
 pub use settings::{Failover, LeaderFollows};
 pub use slow_parts::SlowParts;

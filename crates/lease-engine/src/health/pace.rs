@@ -6,6 +6,7 @@ use super::stalls::{OwnTimes, Signing, Stalls};
 use interlock_core::Epoch;
 use interlock_core::cometbft::Position;
 use interlock_health::allowed_wait;
+use interlock_health::times::{CURRENT_FOR, LATE_AFTER, REQUEST_MAX};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -15,12 +16,6 @@ const BLOCKS_KEPT: usize = 16;
 const NEWEST_BLOCKS: usize = 4;
 /// A proposal and two votes. If a program asks for more at one height, these count as further blocks.
 const REQUESTS_PER_BLOCK: u8 = 3;
-/// A key is late if a run of late blocks has together waited this long. So the worse it is, the sooner it shows.
-const LATE_AFTER: Duration = Duration::from_millis(1_800);
-/// It is also late after one request of this length.
-const REQUEST_MAX: Duration = Duration::from_secs(1);
-/// After this time without a new request, the chain stands still, or the newest request had a wrong height.
-const CURRENT_FOR: Duration = Duration::from_secs(30);
 
 /// One request.
 #[derive(Debug, Clone, Copy)]

@@ -2,14 +2,12 @@
 //!
 //! A trial comes after such a stall, and finds nothing. So the leader gets this record with each trial.
 
+use interlock_health::times::STALLS_APART;
 use interlock_health::{STALLS_KEPT, STALLS_MIN, stall_after};
 use interlock_proto::{short_millis, v1};
 use std::collections::VecDeque;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// Slow requests within this time belong to one stall, also with fast ones between them.
-const APART: Duration = Duration::from_secs(3);
 
 /// The time that one request has spent in the parts of this process.
 #[derive(Debug, Clone, Copy, Default)]
@@ -47,7 +45,7 @@ impl Stalls {
     pub(super) fn record(&mut self, signing: Signing, block_time: Option<Duration>) {
         let was_stalled = std::mem::replace(&mut self.is_stalled, signing.took > stall_after(block_time));
         let continues = match self.all.front() {
-            Some(newest) => was_stalled || signing.ended < newest.first_at + APART,
+            Some(newest) => was_stalled || signing.ended < newest.first_at + STALLS_APART,
             None => false,
         };
         if !continues {

@@ -4,7 +4,7 @@ use super::pace::{Pace, Wait};
 use super::{KeyBoard, Reporter};
 use interlock_client::Trial;
 use interlock_core::{Epoch, KeyId};
-use interlock_health::TRIAL_PART_MAX;
+use interlock_health::times::TRIAL_PART_MAX;
 use interlock_host::{Mutex, Stopwatch};
 use interlock_proto::{short_millis, v1};
 use std::fmt;

@@ -1,9 +1,24 @@
 //! All fixed durations that decide when a lease or the leadership moves. The others are settings.
 //!
 //! Silence of a process is measured in milliseconds. Lateness of a vote is measured in the rhythm of its chain, by
-//! [`interlock_health::allowed_wait`].
+//! [`crate::allowed_wait`].
+//!
+//! They are in this crate because signers measure with them too, and do not contain the planner.
 
 use std::time::Duration;
+
+// Late votes.
+
+/// A shorter wait is never late. A busy machine or one lost packet causes as much.
+pub const ALLOWED_MIN: Duration = Duration::from_millis(250);
+/// However long its blocks are, a chain waits only about this long for the last votes.
+pub const ALLOWED_MAX: Duration = Duration::from_secs(1);
+/// A key is late if a run of late blocks has together waited this long. So the worse it is, the sooner it shows.
+pub const LATE_AFTER: Duration = Duration::from_millis(1_800);
+/// It is also late after one request of this length.
+pub const REQUEST_MAX: Duration = Duration::from_secs(1);
+/// After this time without a new request, the chain stands still, or the newest request had a wrong height.
+pub const CURRENT_FOR: Duration = Duration::from_secs(30);
 
 // Against flapping.
 
@@ -17,7 +32,7 @@ pub const PROBATION: Duration = Duration::from_mins(1);
 /// A loss counts as a relapse for this long. No wait is longer.
 pub const REMEMBERED: Duration = Duration::from_hours(6);
 /// With this many doublings, [`REST`] is just below [`REMEMBERED`].
-pub(crate) const DOUBLINGS_MAX: usize = 5;
+pub const DOUBLINGS_MAX: usize = 5;
 
 // Leases.
 
@@ -51,6 +66,8 @@ pub const COUNT_AGAIN: Duration = Duration::from_secs(1);
 
 // Trials.
 
+/// A trial does not wait longer for one part.
+pub const TRIAL_PART_MAX: Duration = Duration::from_secs(1);
 /// Longest wait for the result of a trial. An older result moves no lease.
 pub const ANSWER_MAX: Duration = Duration::from_millis(1_200);
 /// Pause after the first trial of a late key. It doubles up to [`ROUTINE`] while trials find no faster signer.
@@ -70,6 +87,8 @@ pub const ROUTINE: Duration = Duration::from_secs(30);
 
 // Stalls. They count for one [`REST`].
 
+/// Slow requests within this time belong to one stall, also with fast ones between them.
+pub const STALLS_APART: Duration = Duration::from_secs(3);
 /// Health names a stalling part for this long after its newest stall.
 pub const STALL_SHOWN: Duration = Duration::from_mins(1);
 /// A shorter wait for a commit cannot be half of a stall.
@@ -95,6 +114,6 @@ pub const OWN_STALL: Duration = Duration::from_millis(250);
 pub const ROUND: Duration = Duration::from_secs(10);
 
 /// The wait after `count` failures. Each one after the first doubles it.
-pub(crate) fn doubled(wait: Duration, count: usize) -> Duration {
+pub fn doubled(wait: Duration, count: usize) -> Duration {
     wait * (1 << count.saturating_sub(1).min(DOUBLINGS_MAX))
 }
