@@ -48,8 +48,12 @@ pub(super) fn run(options: &Options) -> Outcome<()> {
     if let Some(ended) = as_root() {
         return ended;
     }
-    eprintln!("building interlock");
-    let program = program::build("interlock", options.profile())?;
+    let program = if let Some(given) = &options.interlock {
+        given.canonicalize().map_err(|error| format!("{}: {error}", given.display()))?
+    } else {
+        eprintln!("building interlock");
+        program::build("interlock", options.profile())?
+    };
     let rows = measure(options, &program)?;
     match options.output {
         Format::Json => println!("{}", serde_json::to_string(&rows)?),

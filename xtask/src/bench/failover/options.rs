@@ -3,6 +3,7 @@
 use super::fault::Fault;
 use crate::Format;
 use interlock_testkit::program::Profile;
+use std::path::PathBuf;
 
 /// Default number of faults of each kind.
 const RUNS: u32 = 50;
@@ -31,6 +32,9 @@ pub(crate) struct Options {
     /// Build without optimization: faster to build, but with less meaningful results
     #[arg(long)]
     dev: bool,
+    /// Measure this program, such as the last release, instead of a build of these sources
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "dev")]
+    pub(super) interlock: Option<PathBuf>,
     /// Keep logs and state
     #[arg(long)]
     pub(super) keep: bool,
