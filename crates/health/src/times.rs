@@ -29,6 +29,8 @@ pub const REST: Duration = Duration::from_mins(10);
 pub const SHORT_REST: Duration = Duration::from_secs(5);
 /// A primary must be ready for this long before its lease returns. A process in a crash loop does not last that long.
 pub const PROBATION: Duration = Duration::from_mins(1);
+/// In the last [`PROBATION`] of its wait, a primary takes a trial this often. It has no votes that could show a stall.
+pub const PRIMARY_TRIAL_PAUSE: Duration = Duration::from_millis(1_300);
 /// A loss counts as a relapse for this long. No wait is longer.
 pub const REMEMBERED: Duration = Duration::from_hours(6);
 /// With this many doublings, [`REST`] is just below [`REMEMBERED`].

@@ -80,7 +80,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     let drill = Drill { args, client: &client, key: &key };
     let there = drill.fail_over_once(home, args.to.clone(), epoch_of(&key)?).await?;
     let (back, lost) = match drill.fail_back(&there.to, home, there.epoch).await {
-        Ok(back) => (Some(back), None),
+        Ok(back) => (Some(back), drill.restore_primary(home).await.err()),
         Err(error) => (None, Some(drill.describe_holder(&error).await)),
     };
     let problems = problems_of(lost, &there, back.as_ref());
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     if ok { Ok(()) } else { Err(failed()) }
 }
 
-/// All that went wrong. `lost` says why the lease did not come back.
+/// All that went wrong. `lost` says why the key is not as before.
 fn problems_of(lost: Option<String>, there: &OneFailoverView, back: Option<&OneFailoverView>) -> Vec<String> {
     [lost, there.problem.clone(), back.and_then(|back| back.problem.clone())].into_iter().flatten().collect()
 }
@@ -143,6 +143,29 @@ impl Drill<'_> {
                 }
                 other => return other,
             }
+        }
+    }
+
+    /// The failover back has suspended a primary that was waiting for its lease.
+    async fn restore_primary(&self, home: &str) -> Result<(), String> {
+        let Some(primary) = &self.key.primary else { return Ok(()) };
+        if self.key.primary_suspended || primary == home {
+            return Ok(());
+        }
+
+        let request = v1::SetPrimaryRequest {
+            key_id: self.key.key_id.clone(),
+            expected_version: self.key.version,
+            signer: Some(primary.clone()),
+            reason: self.args.reason.clone(),
+        };
+        match self.client.set_primary(request).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(format!(
+                "the primary may be suspended now ({error}); run `interlock key signers {} --primary {primary} \
+                 --reason TEXT`",
+                self.args.name
+            )),
         }
     }
 

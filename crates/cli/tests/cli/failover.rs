@@ -287,6 +287,15 @@ fn a_primary_comes_from_the_keys_file_and_waits_after_the_failover_of_an_operato
     until("the plan to return", || {
         guard.json("key show val")["plan"].to_string().contains("return to the primary")
     });
+    let kept = guard.json("failover val --to beta --reason test");
+    assert!(kept["warnings"].to_string().contains("still returns to the primary alpha"), "{kept}");
+
+    // On a busy machine, a drill can miss a height and fail. It must still leave the primary as it was.
+    until("a drill", || {
+        guard.scratch.run("drill val --wait 0 --config operator.toml").stdout.lines().count() == 3
+    });
+    assert_eq!(guard.json("key show val")["primary_suspended"], false);
+
     guard.json("key signers val --no-primary --reason test");
     assert_eq!(guard.json("key show val")["primary"], Value::Null);
     chain.end();

@@ -164,6 +164,7 @@ impl SignerHealth {
             Decision::Wait { cause, until } => {
                 tracing::debug!(key = %record.name, %cause, wait = ?until - view.now, "failover waiting");
             }
+            Decision::Probation { .. } => {}
             Decision::Measure { .. } => checked.to_try.push(key),
             Decision::Move(step) => {
                 checked.lease_moves.push(LeaseMove { key, protocol, epoch: record.epoch, step });

@@ -98,6 +98,7 @@ impl From<Decision> for Plain {
         match decision {
             Decision::Keep(_) => Self::Keep,
             Decision::Wait { cause, .. } | Decision::Measure { cause } => Self::Wait(cause),
+            Decision::Probation { .. } => Self::Wait(Cause::Primary),
             Decision::Move(Move { to, cause, .. }) => Self::Move(to, cause),
             Decision::NoCandidate { cause } => Self::NoCandidate(cause),
         }

@@ -31,7 +31,8 @@ pub(super) async fn failover(
     }
     if let Some(holder) = candidates::holds_already(shared, request, key, &record) {
         let lease = Outcome::Lease(lease_to_wire(Some(&holder), record.epoch));
-        return Ok(v1::FailoverResponse { already: true, ..answer(lease, None, None) });
+        let warnings = coming_return(&record, &holder).into_iter().collect();
+        return Ok(v1::FailoverResponse { already: true, warnings, ..answer(lease, None, None) });
     }
     let grounds = automation::attested(who, request, &record)?;
     let to = candidates::choose(shared, request, key, &record)?;
@@ -114,8 +115,25 @@ fn decided_already(request: &v1::FailoverRequest, record: &KeyRecord) -> Option<
 fn suspension(shared: &Shared, key: KeyId) -> Option<String> {
     let primary = shared.state.read(|applied| applied.state.key(key)?.primary.clone())?;
     primary.is_suspended.then(|| {
-        format!("the lease does not return to the primary {} until you move it back", primary.signer)
+        let primary = &primary.signer;
+        format!(
+            "the lease does not return to the primary {primary} until you move it back, or the new holder fails; \
+             `interlock failover --all-from {primary}` keeps it away in any case"
+        )
     })
+}
+
+/// A failover that moves nothing does not suspend the primary.
+fn coming_return(record: &KeyRecord, holder: &Holder) -> Option<String> {
+    let primary = record.primary.as_ref()?;
+    if primary.is_suspended || primary.signer == holder.signer {
+        return None;
+    }
+    Some(format!(
+        "the lease still returns to the primary {}; to keep it here, run `interlock key signers {} --primary {} \
+         --reason TEXT`",
+        primary.signer, record.name, holder.signer
+    ))
 }
 
 fn answer(

@@ -220,7 +220,9 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let (to, own) = (request.get_ref().to, self.cluster.local.node_id);
         tracing::info!(%who, ?to, "leadership transfer requested");
-        if to != Some(own) {
+        if to == Some(own) {
+            self.cluster.leadership.memory().record_confirmation(std::time::Instant::now());
+        } else {
             let detail = format!("from guard node {own}");
             let noted = tokio::time::timeout(
                 NOTE_TIMEOUT,

@@ -137,6 +137,9 @@ impl Memory {
     }
 
     fn is_operators_choice(&self, term: u64, elected_at: Instant, now: Instant) -> bool {
+        if matches!(self.seen.confirmed_at, Some(at) if now < at + OPERATORS_LEADER) {
+            return true;
+        }
         let Some((asked_in, asked_at)) = self.operator_asked else { return false };
 
         // A request that was refused has nothing to do with a later election.

@@ -150,6 +150,8 @@ pub struct Memory {
 /// These end with the term.
 #[derive(Debug, Default)]
 struct Observations {
+    /// When an operator last chose this node while it led already.
+    confirmed_at: Option<Instant>,
     disk_hangs: bool,
     sessions_lost: bool,
     lacks_signers: bool,
@@ -340,6 +342,11 @@ impl Memory {
     /// The log says that an operator asked the leader of this term for a transfer.
     pub fn record_operator(&mut self, term: u64, now: Instant) {
         self.operator_asked = Some((term, now));
+    }
+
+    /// An operator asked this leader for a transfer to itself.
+    pub fn record_confirmation(&mut self, now: Instant) {
+        self.seen.confirmed_at = Some(now);
     }
 
     /// A request has waited this long for this leader, until now.

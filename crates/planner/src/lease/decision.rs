@@ -21,6 +21,13 @@ pub enum Decision {
         cause: Cause,
         until: Instant,
     },
+    /// The lease returns at `until`, if the primary stays well.
+    Probation {
+        until: Instant,
+        again_at: Instant,
+        /// Why the wait last began again.
+        setback: Option<Box<SlowPart>>,
+    },
     /// The lease moves if a new trial agrees.
     Measure {
         cause: Cause,
@@ -53,6 +60,8 @@ pub enum Stay {
     PrimaryNotReady,
     #[display("a trial did not find the primary on time")]
     PrimaryNotOnTime { again_at: Instant },
+    #[display("the validator node of the primary asks too late")]
+    PrimaryNodeLate { again_at: Instant },
     #[display("the holder or the primary takes no trials")]
     NoTrials,
 }
@@ -105,7 +114,10 @@ impl Decision {
     pub(super) fn ends_at(&self) -> Option<Instant> {
         match self {
             Self::Wait { until, .. } => Some(*until),
-            Self::Keep(Stay::PrimaryNotOnTime { again_at }) => Some(*again_at),
+            Self::Probation { again_at, .. }
+            | Self::Keep(Stay::PrimaryNotOnTime { again_at } | Stay::PrimaryNodeLate { again_at }) => {
+                Some(*again_at)
+            }
             _ => None,
         }
     }
@@ -113,13 +125,18 @@ impl Decision {
     /// Continues the words "the lease".
     pub fn explain(&self, facts: &super::Facts<'_>) -> String {
         let protocol = facts.record.chain.protocol();
+        let later = |cause: Cause, until: Instant| {
+            let seconds = (until - facts.now).as_millis().div_ceil(1_000);
+            format!("moves in {seconds} s: {}", cause.text(protocol))
+        };
         match self {
             Self::Keep(stay) => format!("stays: {stay}"),
             Self::NoCandidate { cause } => format!("stays: {}", cause.without_candidate(protocol)),
             _ if facts.is_paused => format!("stays: {}", Stay::Paused),
-            Self::Wait { cause, until } => {
-                let seconds = (*until - facts.now).as_millis().div_ceil(1_000);
-                format!("moves in {seconds} s: {}", cause.text(protocol))
+            Self::Wait { cause, until } => later(*cause, *until),
+            Self::Probation { until, setback: None, .. } => later(Cause::Primary, *until),
+            Self::Probation { until, setback: Some(part), .. } => {
+                format!("{}; the wait began again: {part}", later(Cause::Primary, *until))
             }
             Self::Measure { cause } => format!("moves if a trial agrees: {cause}"),
             Self::Move(Move { to, cause, .. }) if facts.record.policy.lease_ttl_ms.is_some() => {

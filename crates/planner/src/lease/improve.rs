@@ -4,9 +4,14 @@
 //! with a reserved window moves only after a complete drain.
 
 use super::{Cause, Decision, Drain, Evidence, Facts, Memory, Move, SignerTime, Stay, Trial, rank};
-use crate::times::{ANSWER_MAX, DRAIN, MEASURE_AGAIN, PROBATION, REST, SHORT_REST, doubled};
+use crate::times::{
+    ANSWER_MAX, DRAIN, MEASURE_AGAIN, PRIMARY_TRIAL_PAUSE, PROBATION, REST, SHORT_REST, doubled,
+};
 use interlock_core::{Protocol, SignerId};
 use std::time::Instant;
+
+/// A holder has helped if its votes were included for this many blocks.
+const HELPS_FOR_BLOCKS: u32 = 15;
 
 /// A move that a trial supports.
 struct Offer {
@@ -33,6 +38,9 @@ pub(super) fn improve(facts: &Facts<'_>, memory: &Memory) -> Decision {
     match (facts.primary, &facts.record.holder) {
         (Some(primary), Some(holder)) if holder.signer != *primary => {
             return_to(facts, memory, primary, trial)
+        }
+        _ if for_votes == Decision::Keep(Stay::HolderIsWell) && memory.history.is_operators_choice => {
+            Decision::Keep(Stay::OperatorsChoice)
         }
         _ => for_votes,
     }
@@ -104,17 +112,27 @@ fn for_inclusion(facts: &Facts<'_>, memory: &Memory, trial: &Trial, standby: &Si
     let to = &standby.process.signer;
     let is_acquitted =
         history.not_included().next() == Some(to) && history.not_included().all(|it| it != holder);
-    let rest_ends = if is_acquitted { None } else { history.rest_ends(to, REST) };
+
+    // Only an attempt that has failed before needs the long rest. A sudden outage after a good time is a new case.
+    let is_new_case =
+        history.not_included().all(|it| it != to) || (lacking == of && has_helped(facts, memory));
+    let rest = if is_new_case { SHORT_REST } else { REST };
+    let rest_ends = if is_acquitted { None } else { history.rest_ends(to, rest) };
 
     let evidence = Evidence::NotIncluded { signer: holder.clone(), lacking, of };
     let step = gentle_move(facts, trial, standby, Cause::NotIncluded, Some(evidence));
     Some(Offer { step, is_urgent: true, rest_ends })
 }
 
+fn has_helped(facts: &Facts<'_>, memory: &Memory) -> bool {
+    let Some(block_time) = facts.block_time() else { return false };
+    let watched_since = facts.watching_since.max(memory.granted_at.unwrap_or(facts.watching_since));
+    memory.not_included_since > Some(watched_since + block_time * HELPS_FOR_BLOCKS)
+}
+
 fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Option<&Trial>) -> Decision {
     let cause = Cause::Primary;
-    let (Some(process), Some(ready_since)) = (facts.ready_process(primary), memory.primary_ready_since)
-    else {
+    let (Some(process), Some(well_since)) = (facts.ready_process(primary), memory.primary_well_since) else {
         return Decision::Keep(Stay::PrimaryNotReady);
     };
     let holder_takes_trials = matches!(facts.holder(), Some(holder) if holder.takes_trials);
@@ -123,10 +141,10 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
     }
 
     // The primary must have been well for a while, and longer after each relapse.
-    let probation_ends = ready_since + doubled(PROBATION, memory.history.losses_of(primary).count());
+    let probation_ends = well_since + doubled(PROBATION, memory.history.losses_of(primary).count());
     let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
     if until > facts.now {
-        return Decision::Wait { cause, until };
+        return probation(facts, memory, until);
     }
 
     let trial = match trial {
@@ -135,13 +153,28 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
     };
     // The program of a generic key may wait for the lease before its first request.
     let is_generic = facts.record.chain.protocol() == Protocol::Generic;
+    let again_at = trial.ended + MEASURE_AGAIN;
     match trial.standby(process.id) {
         Some(times) if trial.is_on_time(times) || (is_generic && trial.is_fast(times)) => {
             let step = gentle_move(facts, trial, times, cause, None);
             accept(facts, memory, trial, Offer { step, is_urgent: false, rest_ends: None })
         }
-        _ => Decision::Keep(Stay::PrimaryNotOnTime { again_at: trial.ended + MEASURE_AGAIN }),
+        Some(times) if trial.is_fast(times) => Decision::Keep(Stay::PrimaryNodeLate { again_at }),
+        _ => Decision::Keep(Stay::PrimaryNotOnTime { again_at }),
     }
+}
+
+/// One sample clears no one. So the last part of the wait is a series of trials.
+fn probation(facts: &Facts<'_>, memory: &Memory, until: Instant) -> Decision {
+    let mut again_at = facts.now + (until - facts.now).saturating_sub(PROBATION);
+    if let Some(trial) = &memory.trial {
+        again_at = again_at.max(trial.ended + PRIMARY_TRIAL_PAUSE);
+    }
+
+    if again_at <= facts.now {
+        return Decision::Measure { cause: Cause::Primary };
+    }
+    Decision::Probation { until, again_at: again_at.min(until), setback: memory.primary_setback.clone() }
 }
 
 /// A move that costs no vote.

@@ -6,6 +6,7 @@ use super::{Cause, Facts, Trial};
 use crate::Failover;
 use interlock_core::cometbft::Position;
 use interlock_core::{Action, KeyState, SignerId, Verdict};
+use interlock_health::SlowPart;
 use std::time::Instant;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,7 +25,12 @@ pub struct Memory {
     pub(super) unreported_since: Option<Instant>,
     /// Since when a signer is ready for the first lease, but the preferred one is not.
     pub(super) first_awaited_since: Option<Instant>,
-    pub(super) primary_ready_since: Option<Instant>,
+    /// Since when the primary is ready, and no trial has found it slow.
+    pub(super) primary_well_since: Option<Instant>,
+    /// What the newest such trial under this lease found.
+    pub(super) primary_setback: Option<Box<SlowPart>>,
+    /// The first trial under this lease that found votes which were not included.
+    pub(super) not_included_since: Option<Instant>,
     pub(super) trial: Option<Box<Trial>>,
     /// The newest drain under this lease that led to no move, and the number of such drains.
     pub(super) failed_drains: Option<(Instant, usize)>,
@@ -51,6 +57,8 @@ impl Memory {
         self.granted_above = None;
         self.unreported_since = None;
         self.failed_drains = None;
+        self.primary_setback = None;
+        self.not_included_since = None;
         self.history.is_operators_choice = false;
 
         let mut loser = self.released_by.take();
@@ -89,10 +97,19 @@ impl Memory {
             matches!(facts.holder(), Some(it) if it.closed_at.is_none() && it.health.is_none());
         track(&mut self.unreported_since, is_unreported, facts.now);
         track(&mut self.first_awaited_since, awaits_first(facts), facts.now);
+        self.observe_primary(facts);
+    }
 
-        let is_primary_ready =
-            matches!(facts.primary, Some(primary) if facts.ready_process(primary).is_some());
-        track(&mut self.primary_ready_since, is_primary_ready, facts.now);
+    fn observe_primary(&mut self, facts: &Facts<'_>) {
+        let ready = facts.primary.and_then(|primary| facts.ready_process(primary));
+        track(&mut self.primary_well_since, ready.is_some(), facts.now);
+
+        if let (Some(primary), Some(trial)) = (ready, &self.trial)
+            && let Some(part) = trial.own_delay_of(primary.id)
+        {
+            self.primary_well_since = self.primary_well_since.max(Some(trial.ended));
+            self.primary_setback = Some(Box::new(part));
+        }
     }
 
     fn observe_hindrance(&mut self, facts: &Facts<'_>) {
@@ -112,6 +129,9 @@ impl Memory {
     }
 
     pub fn record_trial(&mut self, trial: Trial) {
+        if trial.not_included.is_some() && Some(trial.began) >= self.granted_at {
+            self.not_included_since.get_or_insert(trial.ended);
+        }
         self.trial = Some(Box::new(trial));
     }
 

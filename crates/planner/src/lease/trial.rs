@@ -162,10 +162,13 @@ impl Trial {
             return None;
         }
 
-        // A standby's wait can be shorter than the delay. It refuses after its `hold_ms`, and a node that waits for a
-        // whole block falls behind too.
-        let limit = self.allowed() * LOSS_FACTOR;
-        let loses_blocks = waited.max(lead) >= limit.min(self.block_time().unwrap_or(limit));
+        // A standby's wait can be shorter than the delay. It refuses after its `hold_ms`, and a node that waits for
+        // about a whole block falls behind too.
+        let mut limit = self.allowed() * LOSS_FACTOR;
+        if let Some(block_time) = self.block_time() {
+            limit = limit.min(block_time.saturating_sub(self.allowed() / NOISE_OF_ALLOWED));
+        }
+        let loses_blocks = waited.max(lead) >= limit;
         Some(SlowPart { loses_blocks, ..self.part(&self.holder, Part::ValidatorNode, lag) })
     }
 
@@ -227,6 +230,15 @@ impl Trial {
 
     pub(super) fn slow_part_of(&self, signer: &SignerId) -> Option<SlowPart> {
         self.slow_part(self.all().find(|times| times.process.signer == *signer)?)
+    }
+
+    /// The part of a standby that was slow in this very trial. A process with too many trials at once gives no answer.
+    pub(super) fn own_delay_of(&self, process: &Holder) -> Option<SlowPart> {
+        let standby = self.standby(process)?;
+        if !standby.has_answered() || self.cost(standby) * VOTES <= self.allowed() {
+            return None;
+        }
+        self.slow_part(standby)
     }
 
     fn slow_part(&self, signer: &SignerTime) -> Option<SlowPart> {

@@ -226,6 +226,13 @@ fn the_choice_of_an_operator_stands_for_an_hour_unless_it_is_slow() {
 }
 
 #[test]
+fn an_operator_can_also_choose_the_node_that_leads_already() {
+    let mut cluster = Cluster::new([0, 1, 0]);
+    cluster.memories[0].record_confirmation(cluster.start);
+    assert_eq!(cluster.run(3_700), [(3_605, 1)]);
+}
+
+#[test]
 fn a_signer_that_reaches_another_node_first_moves_nothing() {
     let mut cluster = Cluster::new([1, 0, 0]);
     cluster.faults[0].lacks_signer = true;

@@ -91,6 +91,35 @@ fn a_standby_never_costs_a_vote() {
 }
 
 #[test]
+fn a_lease_does_not_return_to_a_primary_that_would_lose_votes() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &BLOCKS_MS[..5]);
+        let faults = ["has a slow disk", "has a stalling disk", "has a late node", "has a hung node"];
+        world.command(&format!("beta {}", pick(&mut random, &faults)));
+        world.command("primary beta");
+        world.command(&format!("run {} blocks", 100_000 / world.block_ms));
+        assert!(world.lost == 0 && world.moves == 0, "{}", world.transcript);
+    }
+}
+
+#[test]
+fn an_earlier_fault_does_not_keep_a_repaired_standby_from_helping() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &[1_000, 6_000]);
+        world.command("gamma dies");
+        for _ in 0..3 {
+            let (holder, lost_before) = (world.holder().to_owned(), world.lost);
+            let faults = ["has a slow disk", "has bad peers", "has a late node", "has a hung node"];
+            world.command(&format!("{holder} {}", pick(&mut random, &faults)));
+            world.command("run 15 blocks");
+            world.command(&format!("{holder} is repaired"));
+            world.command("run 25 blocks");
+            assert!(world.lost - lost_before <= 5, "{}", world.transcript);
+        }
+    }
+}
+
+#[test]
 fn each_single_event_stays_within_its_budget() {
     // The most blocks that may be lost, if they take 1 s and 6 s.
     let budgets = [
