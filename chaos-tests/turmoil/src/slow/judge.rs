@@ -69,7 +69,8 @@ impl SlowOutcome {
             Part::Disk | Part::Link | Part::Uplink | Part::Downlink => lost_blocks && has_lost_lease,
             _ => false,
         };
-        if must_be_named && !self.problems.iter().any(|problem| problem.contains("signer alpha")) {
+        let slow_signer = if case.strikes(1).1 { "signer alpha" } else { "signer beta" };
+        if must_be_named && !self.problems.iter().any(|problem| problem.contains(slow_signer)) {
             self.violations.push("health does not name the slow signer".to_owned());
         }
 
