@@ -315,15 +315,24 @@ struct ValidatorNode {
 impl ValidatorNode {
     /// After a failure, the next call waits for a new connection.
     async fn call(&mut self, request: Message) -> Option<Message> {
-        let identity = SigningKey::from_bytes(&[1; 32]);
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => timeout(PING_INTERVAL, self.listener.accept(&identity, ANSWER_MAX)).await.ok()?.ok()?,
+            None => timeout(PING_INTERVAL, self.accept()).await.ok()?,
         };
         connection.send(request).await.ok()?;
         let answer = connection.recv().await.ok()?;
         self.connection = Some(connection);
         Some(answer)
+    }
+
+    /// Skips the connections that the signer has given up. With one attempt for each call, their queue would only grow.
+    async fn accept(&mut self) -> Connection {
+        let identity = SigningKey::from_bytes(&[1; 32]);
+        loop {
+            if let Ok(connection) = self.listener.accept(&identity, ANSWER_MAX).await {
+                return connection;
+            }
+        }
     }
 
     async fn precommit(&mut self, chain_id: String, height: u64) -> Result<(), String> {
