@@ -30,6 +30,7 @@ impl KeyTrials {
         let sessions = &self.health.sessions;
         let mut due: BTreeSet<KeyId> =
             sessions.read(|table| table.values().flat_map(Session::late_keys).collect());
+        due.extend(self.inherited_suspects());
         let mut routine = interval_at((Instant::now() + ROUTINE).into(), ROUTINE);
         let mut last_routine = None;
         let mut tasks = JoinSet::new();
@@ -51,6 +52,13 @@ impl KeyTrials {
                 }
             };
         }
+    }
+
+    /// At most as many keys as a process takes trials at once.
+    fn inherited_suspects(&self) -> Vec<KeyId> {
+        let memories = self.health.findings.memories.lock();
+        let suspects = memories.iter().filter(|(_, memory)| memory.may_have_slow_signer());
+        suspects.map(|(key, _)| *key).take(REPORT_KEYS_MAX).collect()
     }
 
     /// The next key with a holder, or else the last one that was read.

@@ -64,6 +64,10 @@ impl History {
         self.losses.iter().filter(move |loss| loss.signer == *signer)
     }
 
+    pub(super) fn newest_loss(&self) -> Option<&Loss> {
+        self.losses.last()
+    }
+
     /// The signers that lost the lease because their votes were not included, in this order.
     pub(super) fn not_included(&self) -> impl Iterator<Item = &SignerId> {
         self.losses.iter().filter(|loss| loss.cause == Cause::NotIncluded).map(|loss| &loss.signer)

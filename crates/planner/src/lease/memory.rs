@@ -141,6 +141,13 @@ impl Memory {
         self.trial = None;
     }
 
+    /// Whether the last move may have had a slow part as its cause. Findings end with their leader, and an idle signer
+    /// is never late. So a new leader must measure such a key.
+    pub fn may_have_slow_signer(&self) -> bool {
+        let cause = self.history.newest_loss().map(|loss| loss.cause);
+        matches!(cause, Some(Cause::Slow | Cause::Stalled | Cause::Unfit))
+    }
+
     /// Keeps only what the log says.
     pub fn stop_leading(&mut self) {
         let Self { history, released_by, granted_at, granted_above, .. } = std::mem::take(self);
