@@ -24,6 +24,7 @@ fn a_holder_with_a_slow_disk_loses_its_leases_and_is_named() {
 
 #[test]
 fn a_slow_disk_is_also_named_while_it_exceeds_its_timeout_and_by_a_new_leader() {
+    passed("disk holder 1250 sudden");
     passed("disk leader-and-holder 1250 sudden");
 }
 
