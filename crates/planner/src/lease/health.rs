@@ -97,6 +97,13 @@ impl Rhythm {
         self.0[0] = u16::try_from(interval.min(BLOCK_MAX).as_millis()).unwrap_or(u16::MAX);
     }
 
+    pub(super) fn newest(self) -> Option<Duration> {
+        match self.0[0] {
+            0 => None,
+            ms => Some(Duration::from_millis(ms.into())),
+        }
+    }
+
     /// The median, so that a halt or a burst does not count.
     pub(super) fn block_time(mut self) -> Option<Duration> {
         self.0.sort_unstable();

@@ -80,6 +80,14 @@ impl NodeLead {
         };
         let (Some(of_standby), Some(of_holder)) = (standby.asked, holder.asked) else { return Self::Unknown };
 
+        // A trial can fall between the requests of the two nodes. Then the height before counts too.
+        if of_holder.height.checked_sub(of_standby.height) == Some(1)
+            && let Some(interval) = holder.rhythm.newest()
+        {
+            let lag_before = standby_at + interval - holder_at;
+            return Self::Behind(lag_before.max(now - holder_at));
+        }
+
         match of_standby.height.checked_sub(of_holder.height) {
             None => Self::Unknown,
             Some(0) if standby_at <= holder_at => Self::Ahead(holder_at - standby_at),

@@ -115,7 +115,7 @@ fn an_earlier_fault_does_not_keep_a_repaired_standby_from_helping() {
             world.command(&format!("{holder} is repaired"));
             world.command("run 25 blocks");
             // The witness alone needs four blocks. With a rest, all 15 would be lost.
-            assert!(world.lost - lost_before <= 7, "{}", world.transcript);
+            assert!(world.lost - lost_before <= 5, "{}", world.transcript);
         }
     }
 }

@@ -1,10 +1,13 @@
 //! The limits within one trial, and what health shows of it.
 
 use crate::{ms, process};
+use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, KeyId, Protocol};
 use interlock_health::Part;
 use interlock_planner::leader::{Memory, NodeTime, NodeTrial};
-use interlock_planner::lease::{Cause, ClusterDelays, Measured, Move, NodeLead, SignerTime, Stall, Trial};
+use interlock_planner::lease::{
+    Cause, ClusterDelays, KeyReport, Measured, Move, NodeLead, SignerTime, Stall, Trial,
+};
 use interlock_planner::times::MEASURE_AGAIN;
 use interlock_planner::{Failover, SlowParts};
 use std::time::{Duration, Instant};
@@ -209,4 +212,37 @@ fn the_cosigners_are_not_blamed_for_a_slow_disk() {
         times.others[0].measured.signature = ms(1_000);
         assert!(times.slow_parts()[0].to_string().starts_with(text), "{times:?}");
     }
+}
+
+#[test]
+fn the_lag_of_a_validator_node_is_the_same_at_each_moment_of_a_block() {
+    let start = Instant::now();
+    let health = |lag_ms: u64, now_ms: u64| {
+        let mut health = None;
+        for height in 0..=(now_ms - lag_ms) / 1_000 {
+            let report = KeyReport {
+                key: KEY,
+                fit: true,
+                node_connected: true,
+                catching_up: false,
+                chain_height: None,
+                asked: Some(Position { height, round: 0, step: Step::Prevote }),
+                signed: None,
+                waiting: None,
+                drained_epoch: None,
+            };
+            health = Some(report.after(health.as_ref(), start + ms(height * 1_000 + lag_ms)));
+        }
+        health.unwrap()
+    };
+
+    for lag_ms in [20, 450, 900] {
+        for now_ms in 5_000..6_000 {
+            let lead = NodeLead::of(&health(lag_ms, now_ms), &health(0, now_ms), start + ms(now_ms));
+            assert_eq!(lead, NodeLead::Behind(ms(lag_ms)), "at {now_ms} ms");
+        }
+    }
+
+    let has_hung = health(20, 4_500);
+    assert_eq!(NodeLead::of(&has_hung, &health(0, 5_700), start + ms(5_700)), NodeLead::Behind(ms(700)));
 }
