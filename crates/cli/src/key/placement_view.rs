@@ -5,7 +5,7 @@ use serde::Serialize;
 
 #[derive(Debug, Serialize)]
 pub(super) struct PlacementView {
-    primary: Option<String>,
+    pub(super) primary: Option<String>,
     /// An operator has moved the lease away from the primary.
     primary_suspended: bool,
     /// Why the lease stays, or when it moves. Null: the key is shared, the node is older, or this is a list of keys.

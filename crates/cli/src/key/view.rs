@@ -267,9 +267,20 @@ impl KeyView {
         }
     }
 
-    pub(crate) fn holder_text(&self) -> String {
+    fn holder_text(&self) -> String {
         let nobody = if self.shared { "shared" } else { "none" };
         self.holder.clone().unwrap_or_else(|| nobody.to_owned())
+    }
+
+    /// For tables, which have no column for the primary.
+    pub(crate) fn holder_cell(&self) -> String {
+        let holder = self.holder_text();
+        match &self.placement.primary {
+            Some(primary) if self.holder.as_ref() != Some(primary) => {
+                format!("{holder} (primary: {primary})")
+            }
+            _ => holder,
+        }
     }
 
     pub(crate) fn approved_text(&self) -> String {
@@ -363,7 +374,7 @@ pub(crate) fn render_keys(keys: &[KeyView]) -> String {
             key.name.clone(),
             key.chain_id.clone(),
             key.state_short(),
-            key.holder_text(),
+            key.holder_cell(),
             key.epoch.to_string(),
             key.approved_text(),
             key.troubles_text(),

@@ -202,7 +202,7 @@ impl KeyView {
             standbys: standbys.clone(),
             last_signature: signed.map_or_else(|| key.signed_text(), |position| key.reported_text(position)),
             activity: key.activity.clone(),
-            cells: [key.state_short(), key.holder_text()],
+            cells: [key.state_short(), key.holder_cell()],
         }
     }
 

@@ -215,6 +215,23 @@ fn the_last_signature_is_that_of_this_key_at_its_holder() {
 }
 
 #[test]
+fn the_table_names_a_primary_that_does_not_have_the_lease() {
+    for (primary, cell) in [("alpha", "alpha"), ("beta", "alpha (primary: beta)")] {
+        let holder = v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] };
+        let key = v1::Key {
+            key_id: vec![1; 32],
+            state: "active".into(),
+            lease: Some(v1::Lease { holder: Some(holder), epoch: 4 }),
+            primary: Some(primary.into()),
+            ..v1::Key::default()
+        };
+        let view = changed(|_| {});
+        let [_, _, shown, ..] = super::KeyView::of(&KeyStatus::of(&key, &view.signers).unwrap(), &view).row();
+        assert_eq!(shown, cell);
+    }
+}
+
+#[test]
 fn a_leader_without_a_majority_is_not_named() {
     let mut older = node(1);
     older.status.as_mut().unwrap().leader_heard = None;

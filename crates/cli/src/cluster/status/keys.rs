@@ -66,7 +66,7 @@ pub(super) fn render(keys: Option<&[KeyStatus]>, more: bool) -> String {
             key.name.clone(),
             super::short(&key.key_id),
             key.state_short(),
-            key.holder_text(),
+            key.holder_cell(),
             if standbys.is_empty() { "none".to_owned() } else { standbys.join(", ") },
             key.troubles_text(),
         ]
