@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// Enough to know the block time from before a slow part.
 const BLOCKS_KEPT: usize = 16;
-const NEWEST_BLOCKS: usize = 4;
+const NEWEST_BLOCKS: u32 = 4;
 /// A proposal and two votes. If a program asks for more at one height, these count as further blocks.
 const REQUESTS_PER_BLOCK: u8 = 3;
 
@@ -152,9 +152,18 @@ impl Pace {
     }
 
     /// Of the newest blocks, and of the open request.
+    ///
+    /// After a long wait, a node catches up in a burst of blocks. That wait still explains its lag, so it counts for as
+    /// long as it would at the pace of the chain.
     pub(super) fn longest_wait(&self, now: Instant) -> Duration {
-        let answered = self.blocks.iter().take(NEWEST_BLOCKS).map(|block| block.waited);
-        answered.chain(self.open.map(|open| now - open.began)).max().unwrap_or_default()
+        let counts_for = self.block_time.unwrap_or_default() * NEWEST_BLOCKS;
+        let mut longest = self.open.map(|open| now - open.began).unwrap_or_default();
+        for (age, block) in (0..).zip(&self.blocks) {
+            if age < NEWEST_BLOCKS || now < block.first.began + block.waited + counts_for {
+                longest = longest.max(block.waited);
+            }
+        }
+        longest
     }
 
     /// The height from which no block under this lease was late.

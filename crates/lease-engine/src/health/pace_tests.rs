@@ -74,3 +74,22 @@ fn a_request_counts_from_its_first_attempt_also_while_it_is_open() {
     pace.begin(attempt(now + ms(2_020)));
     assert_eq!(pace.longest_wait(now + ms(9_000)), ms(2_010));
 }
+
+/// Otherwise, the leader would blame the node for the time that it waited for the guard cluster.
+#[test]
+fn a_long_wait_counts_for_the_same_time_however_fast_the_node_catches_up() {
+    for block_ms in [400, 640, 1_000, 6_000] {
+        for percent in [5, 25, 50, 100] {
+            let (mut pace, recovered_at) = after(block_ms, &[block_ms; 3]);
+            for count in 1..=7 {
+                let now = recovered_at + ms(count * block_ms * percent / 100);
+                let position = Position { height: 19 + count, round: 0, step: Step::Precommit };
+                let asked = interlock_core::Position::Cometbft(position);
+                pace.record(Wait { asked, position, epoch: EPOCH, began: now, ended: now });
+
+                let expected_ms = if count * percent < 400 { block_ms * 2 } else { 0 };
+                assert_eq!(pace.longest_wait(now), ms(expected_ms), "{block_ms} ms, {percent} %, {count}");
+            }
+        }
+    }
+}
