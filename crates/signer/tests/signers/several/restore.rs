@@ -97,6 +97,22 @@ async fn a_cluster_that_knows_less_is_pinned_only_for_a_retired_key() {
     assert_eq!((enrolled.len(), refused.len()), (0, 1), "the refusal is not hidden by the pinned keys");
 }
 
+/// Neither cluster has replaced the other, so the signer cannot tell which key is wrong.
+#[tokio::test]
+async fn keys_of_two_unrelated_clusters_stop_the_start() {
+    let mut world = World::new().await;
+    world.enroll().await;
+
+    world.rig.guard.shared.inner().state = new_state(ClusterId([77; 16]));
+    world.add("two", 20);
+    let first = world.config.keys.remove(0);
+    world.enroll().await;
+    world.config.keys.insert(0, first);
+
+    let error = Signer::start_on(Arc::new(world.disk.clone()), &world.config, None).await.unwrap_err();
+    assert!(matches!(&error, StartError::TwoClusters { key, .. } if key.as_str() == "two"), "{error}");
+}
+
 #[tokio::test]
 async fn a_key_that_is_another_one_in_the_new_cluster_stops_no_other_key() {
     let world = World::of_three().await;
