@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use interlock_beacon::{BeaconNode, Judge, TestNetwork};
 use interlock_testkit::cluster::Cluster;
+use interlock_testkit::http;
 use interlock_testkit::link::Link;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::Process;
@@ -20,7 +21,7 @@ use crate::Outcome;
 const SLOT: Duration = Duration::from_secs(3);
 const VALIDATORS: usize = 16;
 const SIGNERS: [&str; 2] = ["alpha", "beta"];
-/// How long the guard nodes may take until all answer, and the clients until they publish.
+/// How long a signer may take until it lists its keys, and the clients until they publish.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Who asks whom.
@@ -146,7 +147,24 @@ fn start_signers(cluster: &mut Cluster, network: &TestNetwork, directory: &Path)
         ];
         cluster.add_web3signer(signer, &format!("genesis_validators_root = {root:?}"), &options)?;
         cluster.start_signer(signer)?;
-        addresses.push(SocketAddr::from(([127, 0, 0, 1], port)));
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        wait_for_keys(cluster, address)?;
+        addresses.push(address);
     }
     Ok(addresses)
+}
+
+/// Prysm exits if its first request for the keys fails.
+fn wait_for_keys(cluster: &mut Cluster, signer: SocketAddr) -> Outcome<()> {
+    let waited = wait_until("a signer to list its keys", START_TIMEOUT, || {
+        if let Err(error) = cluster.must_run() {
+            return Seen::Hopeless(error.to_string());
+        }
+        match http::get(signer, "/api/v1/eth2/publicKeys") {
+            Ok(page) if page.is_ok() => Seen::Done(()),
+            Ok(page) => Seen::Pending(page.status),
+            Err(error) => Seen::Pending(error.to_string()),
+        }
+    });
+    Ok(waited?)
 }
