@@ -34,6 +34,15 @@ pub(super) const HEALTHY_WITHIN_SLOTS: u64 = 20;
 const OPTIONS: &str = "--gossip-port 8001 --dynamic-port-range 8002-8100 --rpc-port 8899 --private-rpc \
     --allow-private-addr --no-xdp --no-port-check --no-poh-speed-test --no-os-network-limits-test \
     --no-genesis-fetch --no-snapshot-fetch --disable-banking-trace";
+/// Threads of Agave that need another priority on a small machine.
+const NICENESS: [(&str, i32); 3] = [
+    // It waits for transactions in a busy loop, and would take half of the machine.
+    ("solBnkTxSched", 19),
+    // The first asks for missing blocks, and the second answers. If requests come faster than answers, the answers are
+    // too late to count, and a validator never catches up.
+    ("solRepairSvc", 10),
+    ("solRepairListen", -10),
+];
 
 pub(super) struct Chain {
     programs: PathBuf,
@@ -116,17 +125,18 @@ impl Chain {
         Ok(words)
     }
 
-    /// Gives the lowest priority to one thread of each validator of this chain. It waits for transactions in a busy
-    /// loop, and would take half of a small machine.
+    /// Applies [`NICENESS`] to each validator of this chain.
     pub(super) fn calm(&self) -> Outcome<()> {
         let threads = run_to_end(Command::new("ps").args(["-eLww", "-o", "tid,comm,args"]))?;
         let ledgers = format!(" --ledger={}/", self.home.display());
-        for thread in
-            threads.lines().filter(|line| line.contains(" solBnkTxSched ") && line.contains(&ledgers))
-        {
-            let id = thread.split_whitespace().next().and_then(|id| Pid::from_raw(id.parse().ok()?));
-            // The validator may have ended meanwhile.
-            let _ = id.map(|id| setpriority_process(Some(id), 19));
+        for thread in threads.lines().filter(|line| line.contains(&ledgers)) {
+            let mut words = thread.split_whitespace();
+            let id = words.next().and_then(|id| Pid::from_raw(id.parse().ok()?));
+            let wanted = words.next().and_then(|name| NICENESS.iter().find(|(known, _)| *known == name));
+            if let (Some(id), Some((_, niceness))) = (id, wanted) {
+                // The validator may have ended meanwhile.
+                let _ = setpriority_process(Some(id), *niceness);
+            }
         }
         Ok(())
     }
