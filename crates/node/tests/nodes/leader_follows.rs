@@ -141,6 +141,20 @@ async fn the_leader_that_an_operator_chose_stays() {
     assert_eq!(cluster.leader().await, 0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_that_an_operator_confirmed_stays() {
+    let cluster = two_regions(true).await;
+    cluster.wait_for_rules().await;
+    let key = add_key(&cluster).await;
+    let leader = cluster.leader().await;
+    transfer(&cluster, Role::Operator, Some(leader as u64 + 1)).await.unwrap();
+
+    let alpha = Actor::start(&cluster, "alpha", Script { region: "b", ..Script::new(&key, 1) });
+    let epoch = alpha.wait_for_lease().await;
+    sign_for(4, &alpha, &cluster, epoch).await;
+    assert_eq!(cluster.leader().await, leader);
+}
+
 /// An agent calls only the leader, so the node in the holder's region has no session with it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_does_not_keep_the_lead_away_from_the_holders() {
