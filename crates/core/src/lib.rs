@@ -32,6 +32,7 @@ pub mod intent;
 mod intent_tests;
 pub mod invariant;
 pub mod key;
+mod key_pattern;
 mod lease;
 pub mod local_history;
 mod names;
@@ -58,6 +59,7 @@ pub use ids::{ClusterId, Digest, Epoch, Holder, Incarnation, KeyId, LogPosition}
 pub use intent::{Claim, Intent, Position, Watermark};
 pub use invariant::Invariant;
 pub use key::{ChainIdentity, KeyRecord, KeyState, Policy, Protocol, PublicKey, StateName};
+pub use key_pattern::{KeyPattern, KeyPatternError};
 pub use local_history::LocalHistory;
 pub use refusal::Refusal;
 pub use rule::Rule;

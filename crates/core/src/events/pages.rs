@@ -133,6 +133,11 @@ impl Outline {
         (index == self.full.len()).then(|| Page { index, bytes: self.open_bytes.to_vec() })
     }
 
+    /// Leaves only the labels, for a reader who may not see all events.
+    pub fn clear_open_page(&mut self) {
+        self.open_bytes.clear();
+    }
+
     pub fn start_of(&self, index: usize) -> Link {
         let before = index.checked_sub(1).and_then(|before| self.full.get(before));
         before.map_or_else(Link::start, |label| label.end)
