@@ -1,6 +1,6 @@
 //! A client for one server. Any number of callers can share it.
 
-use crate::proxy::Proxy;
+use crate::proxy::{Proxy, Route};
 use crate::target::{Target, TargetError};
 use crate::trust::{ClientCertificate, connector};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
@@ -134,7 +134,9 @@ pub struct Client {
     timeout: Duration,
     answer_bytes_max: usize,
     reuse: bool,
-    proxy: Mutex<Option<Proxy>>,
+    proxy: Option<Proxy>,
+    /// The route that is tried first, if there is a proxy.
+    route: Mutex<Route>,
     /// Connections that are idle, and since when. There are never more than there were requests at one time.
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
@@ -158,15 +160,24 @@ impl Client {
         };
         let host = HeaderValue::try_from(target.authority()).map_err(|_| TargetError::Malformed)?;
         let Settings { timeout, answer_bytes_max, reuse, .. } = *settings;
-        let proxy = Mutex::default();
-        Ok(Self { target, host, tls, timeout, answer_bytes_max, reuse, proxy, idle: Mutex::default() })
+        let proxy = Proxy::of(&target, |name| std::env::var(name).ok());
+        let route = Mutex::new(Route::Direct);
+        Ok(Self { target, host, tls, timeout, answer_bytes_max, reuse, proxy, route, idle: Mutex::default() })
     }
 
-    /// Connects through the proxy in `HTTPS_PROXY`, unless `NO_PROXY` names the server.
+    /// Tries the proxy before the direct connection.
+    ///
+    /// A server may accept only the source address that it knows. So a kind of connection never changes its order.
     #[must_use]
-    pub fn with_proxy_of_environment(self) -> Self {
-        *self.proxy.lock() = Proxy::of(&self.target, |name| std::env::var(name).ok());
+    pub fn with_proxy_first(self) -> Self {
+        *self.route.lock() = Route::Proxy;
         self
+    }
+
+    /// Opens a connection, with TLS, and closes it without a request.
+    pub async fn check_connection(&self) -> Result<(), HttpError> {
+        let connection = timeout(self.timeout, self.connect()).await;
+        connection.unwrap_or(Err(HttpError::TimedOut(self.timeout))).map(drop)
     }
 
     /// Sends one request. After an error, the server may still have received it.
@@ -216,22 +227,46 @@ impl Client {
         Ok((connection, answer))
     }
 
-    /// The environment may name a proxy for other programs, which does not serve this server. Releases before 0.2.0
-    /// connected directly, so that must still work.
+    /// A firewall may allow only the proxy, or the proxy may be meant for other programs. So the second route starts if
+    /// the first one fails or is slow. The next connection begins with the route that worked.
     async fn connect(&self) -> Result<Connection, HttpError> {
-        let Some(proxy) = self.proxy.lock().clone() else { return self.connect_directly().await };
-        let through = async { Ok(self.start(proxy.tunnel(&self.target).await?).await?) };
-        let problem: Box<dyn Error + Send + Sync> = match timeout(self.timeout / 2, through).await {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(error)) => error,
-            Err(_) => "no answer".into(),
+        let Some(proxy) = &self.proxy else { return self.connect_directly().await };
+        // Before the caller's deadline, so that the error can name both routes.
+        let until = Instant::now() + self.timeout * 19 / 20;
+        let route = *self.route.lock();
+        let mut first = Box::pin(self.connect_by(route, proxy, until));
+        let mut second = Box::pin(self.connect_by(route.other(), proxy, until));
+
+        let (outcome, remaining) = match timeout(self.timeout / 3, &mut first).await {
+            Ok(outcome) => (outcome, second),
+            Err(_) => tokio::select! {
+                outcome = &mut first => (outcome, second),
+                outcome = &mut second => (outcome, first),
+            },
         };
-        let problem = format!("the proxy {} of HTTPS_PROXY: {problem}", proxy.address);
-        let Ok(Ok(connection)) = timeout(self.timeout / 3, self.connect_directly()).await else {
-            return Err(HttpError::Connect(io::Error::other(problem)));
+        let problem = match outcome {
+            Ok(connection) => return Ok(connection),
+            Err(problem) => problem,
         };
-        if self.proxy.lock().take().is_some() {
-            tracing::warn!("connected directly to {self}; if that is right, add it to NO_PROXY: {problem}");
+        remaining.await.map_err(|other| HttpError::Connect(io::Error::other(format!("{problem}; {other}"))))
+    }
+
+    async fn connect_by(&self, route: Route, proxy: &Proxy, until: Instant) -> Result<Connection, String> {
+        let connect = async {
+            Ok::<_, Box<dyn Error + Send + Sync>>(match route {
+                Route::Direct => self.connect_directly().await?,
+                Route::Proxy => self.start(proxy.tunnel(&self.target).await?).await?,
+            })
+        };
+        let outcome = timeout_at(until, connect).await.unwrap_or_else(|_| Err("no answer".into()));
+        let connection = outcome.map_err(|problem| match route {
+            Route::Direct => format!("directly: {problem}"),
+            Route::Proxy => format!("the proxy {} of HTTPS_PROXY: {problem}", proxy.address),
+        })?;
+
+        let before = std::mem::replace(&mut *self.route.lock(), route);
+        if (before, route) == (Route::Proxy, Route::Direct) {
+            tracing::warn!("connected directly to {self}; if that is right, add it to NO_PROXY");
         }
         Ok(connection)
     }

@@ -391,7 +391,8 @@ async fn proxy(answer: &'static str, server: SocketAddr) -> (Option<Proxy>, Seen
 }
 
 #[tokio::test]
-async fn a_proxy_carries_tls_and_one_that_fails_leaves_the_direct_way() {
+async fn the_first_route_is_used_if_it_works_and_else_the_other() {
+    const OPEN: &str = "HTTP/1.1 200 Connection established\r\n\r\n";
     const REFUSED: &str = "HTTP/1.1 407 x\r\nContent-Length: 0\r\n\r\n";
     let authority = Authority::new();
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -400,23 +401,31 @@ async fn a_proxy_carries_tls_and_one_that_fails_leaves_the_direct_way() {
     let (chain, key) = (certificate.pem(), key.serialize_pem());
     let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
     let settings = Settings { authorities: Some(file.path()), certificate, reuse: false, ..SETTINGS };
-    let (address, _seen) = server(Some(tls_server(&authority)), &[OK; 4]).await;
+    let (address, _seen) = server(Some(tls_server(&authority)), &[OK; 10]).await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (stranger, _seen) = server(Some(tls_server(&Authority::new())), &[]).await;
-    for (answer, tunnels) in [("HTTP/1.1 200 Connection established\r\n\r\n", 2), (REFUSED, 1)] {
-        let client = client(&format!("https://localhost:{}", address.port()), &settings);
+    for (first, direct, answer, tunnels) in [
+        (Route::Proxy, address, OPEN, 2),
+        (Route::Proxy, address, REFUSED, 1),
+        (Route::Direct, address, OPEN, 0),
+        (Route::Direct, stranger, OPEN, 2),
+        (Route::Direct, silent.local_addr().unwrap(), OPEN, 2),
+    ] {
+        let mut client = client(&format!("https://localhost:{}", direct.port()), &settings);
         let (proxy, mut asked) = proxy(answer, address).await;
-        *client.proxy.lock() = proxy;
+        client.proxy = proxy;
+        *client.route.lock() = first;
         for _ in 0..2 {
             assert_eq!(body(&client).await.unwrap(), "ok");
         }
         assert_eq!(asked.len(), tunnels, "{answer}");
-        let (_, request) = asked.recv().await.unwrap();
-        assert!(request.starts_with(&format!("CONNECT localhost:{} HTTP/1.1", address.port())), "{request}");
+        let Ok((_, request)) = asked.try_recv() else { continue };
+        assert!(request.starts_with(&format!("CONNECT localhost:{} HTTP/1.1", direct.port())), "{request}");
         assert!(request.contains("proxy-authorization: Basic dXNlcjpwQHNz\r\n"), "{request}");
     }
-    let client = client(&format!("https://localhost:{}", stranger.port()), &settings);
+    let mut client = client(&format!("https://localhost:{}", stranger.port()), &settings);
     let (proxy, _asked) = proxy(REFUSED, address).await;
-    *client.proxy.lock() = proxy;
+    client.proxy = proxy;
     let error = body(&client).await.unwrap_err().to_string();
     assert!(error.contains("HTTPS_PROXY: HTTP status 407") && !error.contains("user"), "{error}");
 }

@@ -4,7 +4,7 @@
 //! often. An answer with an error status is an answer.
 //!
 //! Each exchange ends in time, even if the server sends byte by byte. The length of an answer is limited. The client
-//! follows no redirect, and uses a proxy only if its caller asks for it. No error and no text of an address shows a
+//! follows no redirect, and can use the proxy that the environment names. No error and no text of an address shows a
 //! path, a header or a body, because each may be a secret.
 
 mod blocking;

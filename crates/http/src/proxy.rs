@@ -15,7 +15,21 @@ use interlock_host::Stream;
 use std::error::Error;
 use tokio::task::JoinSet;
 
-#[derive(Clone)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    Direct,
+    Proxy,
+}
+
+impl Route {
+    pub(crate) fn other(self) -> Self {
+        match self {
+            Self::Direct => Self::Proxy,
+            Self::Proxy => Self::Direct,
+        }
+    }
+}
+
 pub(crate) struct Proxy {
     pub(crate) address: Target,
     authorization: Option<HeaderValue>,

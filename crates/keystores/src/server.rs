@@ -30,9 +30,9 @@ impl Server {
         Self::of(Client::new(target, settings))
     }
 
-    /// Like [`Self::open`]. As in the SDKs of clouds, the environment can name a proxy.
+    /// Like [`Self::open`]. As in the SDKs of clouds, the proxy of the environment comes first.
     pub(super) fn of_cloud(target: Target, settings: &Settings<'_>) -> Result<Self, StoreError> {
-        Self::of(Client::new(target, settings).map(Client::with_proxy_of_environment))
+        Self::of(Client::new(target, settings).map(Client::with_proxy_first))
     }
 
     fn of(client: Result<Client, impl Display>) -> Result<Self, StoreError> {
