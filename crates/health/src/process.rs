@@ -48,6 +48,8 @@ pub struct NodeFacts {
     pub missing_serials: Vec<String>,
     /// Why alarms did not reach the webhook.
     pub webhook_error: Option<String>,
+    /// Why this node cannot post to a receiver now.
+    pub receiver_error: Option<String>,
 }
 
 impl NodeFacts {
@@ -77,7 +79,9 @@ pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
         warning(Kind::NodeBehind, (!facts.has_caught_up()).then_some(behind)),
         critical(Kind::DiskAlmostFull, space),
         warning(Kind::CertificateFilesWrong, with("new certificates not used", &facts.certificate_error)),
-        critical(Kind::AlarmsUndelivered, with("alarms did not reach the webhook", &facts.webhook_error)),
+        critical(Kind::AlarmsUndelivered, with("alarms did not reach the webhook", &facts.webhook_error)).or(
+            warning(Kind::AlarmsUndelivered, with("it cannot post to the webhook", &facts.receiver_error)),
+        ),
         assess_revocations(node, &facts.missing_serials),
     ];
     let certificates = facts.certificates.iter().map(|certificate| certificate.problem(node));

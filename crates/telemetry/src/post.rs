@@ -89,7 +89,20 @@ impl Poster {
 
     /// Posts JSON once. After an error, the post may have arrived anyway.
     pub async fn post_json(&self, body: Vec<u8>) -> Result<(), PostError> {
-        let mut request = Request::post("", body);
+        self.send(Request::post("", body)).await
+    }
+
+    /// Requests the address once, for a server that takes no posts.
+    pub async fn get(&self) -> Result<(), PostError> {
+        self.send(Request::get("")).await
+    }
+
+    /// Connects as for a post, but sends no request.
+    pub async fn connect(&self) -> Result<(), PostError> {
+        Ok(self.client.check_connection().await?)
+    }
+
+    async fn send(&self, mut request: Request) -> Result<(), PostError> {
         for (name, value) in &self.headers {
             request = request.header(name.clone(), value.clone());
         }

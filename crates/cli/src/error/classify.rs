@@ -8,7 +8,6 @@ use interlock_client::OperatorError;
 use interlock_command::error::classify::{guard_code, key_code, key_file_code, tls_code, token_code};
 use interlock_command::error::codes::{self, Code};
 use interlock_disk::LockError;
-use interlock_node::config::WebhookError;
 use interlock_node::{
     BackupError, DirectoryError, FormatError, IdentityError, RestoreError, StoreOpenError, SurvivorError,
 };
@@ -116,10 +115,7 @@ pub(crate) fn node_code(error: &interlock_node::StartError) -> &'static Code {
         },
         StartError::Open(StoreOpenError::Diverged { .. }) => &codes::NODE_DIVERGED,
         StartError::MetricsToken(error) => token_code(error, &codes::METRICS_TOKEN_WRONG),
-        StartError::Webhook(WebhookError::Token { source: error, .. }) => {
-            token_code(error, &codes::WEBHOOK_WRONG)
-        }
-        StartError::Webhook(WebhookError::Target(_)) => &codes::WEBHOOK_WRONG,
+        StartError::Webhook(_) => &codes::WEBHOOK_WRONG,
         StartError::Open(_)
         | StartError::Reflection(_)
         | StartError::Listen { .. }

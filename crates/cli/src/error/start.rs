@@ -6,7 +6,6 @@ use interlock_agent::AgentError;
 use interlock_client::GetKeyError;
 use interlock_command::error::Failure as _;
 use interlock_command::error::start::{self, tls, token};
-use interlock_node::config::WebhookError;
 use interlock_node::{IdentityError, StoreOpenError};
 
 /// The error of a `start` command, with the exit code that tells systemd whether to restart the service.
@@ -32,13 +31,11 @@ fn node(error: &interlock_node::StartError) -> bool {
     use interlock_node::StartError;
     match error {
         StartError::Tls(error) => tls(error),
-        StartError::MetricsToken(error) | StartError::Webhook(WebhookError::Token { source: error, .. }) => {
-            token(error)
-        }
+        StartError::MetricsToken(error) => token(error),
         // An unmounted disk leaves an empty mount point. The node creates nothing in it.
         StartError::Open(StoreOpenError::Identity(IdentityError::NotFormatted { .. })) => true,
         StartError::Config(_)
-        | StartError::Webhook(WebhookError::Target(_))
+        | StartError::Webhook(_)
         | StartError::Open(_)
         | StartError::Listen { .. }
         | StartError::Reflection(_)
@@ -151,7 +148,6 @@ mod tests {
             (Node::Tls(of_somebody_else()).into(), 2),
             (Node::MetricsToken(token(ErrorKind::NotFound)).into(), 5),
             (Node::MetricsToken(TokenError::Unsound { path: path(), found: 3 }).into(), 2),
-            (Node::Webhook(WebhookError::Token { field: "", source: token(ErrorKind::NotFound) }).into(), 5),
             (unformatted.into(), 5),
             (foreign.into(), 2),
             (Signer::Tls(certificate(ErrorKind::PermissionDenied)).into(), 5),

@@ -164,7 +164,7 @@ async fn test_webhook(named: Option<&Path>, format: OutputFormat) -> Result<(), 
         Ok(sent_to) => output::show(format, &TestedWebhookView { sent_to }, |view| {
             format!("sent to {}: check that the message arrived\n", view.sent_to)
         }),
-        Err(error @ TestWebhookError::NotDelivered { .. }) => {
+        Err(error @ TestWebhookError::NotDelivered(_)) => {
             Err(CliError::caused(&codes::WEBHOOK_TEST, "the test message did not reach the webhook", error))
         }
         Err(error) => Err(file.wrong(error.to_string()).into()),

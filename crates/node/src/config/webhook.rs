@@ -113,16 +113,17 @@ impl Default for Webhook {
 pub(crate) enum Receiver {
     Json,
     Slack,
-    /// PagerDuty's Events API v2, with the integration key.
-    PagerDuty(Token),
-    /// A Telegram bot, with the chat that it writes to. The address contains its token.
-    Telegram(ChatId, Token),
+    PagerDuty,
+    /// A Telegram bot, with the chat that it writes to.
+    Telegram(ChatId),
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum WebhookError {
     #[error("webhook.url: {0}")]
     Target(#[from] TargetError),
+    #[error("webhook.url_file: {0} must have only one line, with an address such as https://host/path")]
+    NoAddress(PathBuf),
     /// The token, or the file with the address, cannot be read.
     #[error("webhook.{field}: {source}")]
     Token { field: &'static str, source: TokenError },
@@ -221,32 +222,46 @@ impl Webhook {
         }
     }
 
+    pub(crate) fn check_secrets(all: &[Self]) -> Result<(), WebhookError> {
+        all.iter().try_for_each(|settings| settings.open().map(drop))
+    }
+
+    pub(crate) fn receiver(&self) -> Receiver {
+        match (self.format, &self.chat_id) {
+            (Format::Slack, _) => Receiver::Slack,
+            (Format::PagerDuty, _) => Receiver::PagerDuty,
+            (Format::Telegram, Some(chat)) => Receiver::Telegram(chat.clone()),
+            // `check` has rejected Telegram without a chat.
+            _ => Receiver::Json,
+        }
+    }
+
     /// Reads the secrets and prepares the connection to the receiver.
-    pub(crate) fn open(&self) -> Result<(Poster, Receiver), WebhookError> {
+    pub(crate) fn open(&self) -> Result<(Poster, Option<Token>), WebhookError> {
         let token = self.token()?;
         let url = match (&self.url, &self.url_file) {
             (Some(url), _) => url.0.clone(),
-            (None, Some(file)) => read("url_file", Token::load(file))?.secret().to_owned(),
+            (None, Some(file)) => match Token::load(file) {
+                Err(TokenError::Unsound { path, .. }) => return Err(WebhookError::NoAddress(path)),
+                loaded => read("url_file", loaded)?.secret().to_owned(),
+            },
             (None, None) if self.format == Format::Telegram => TELEGRAM.to_owned(),
             (None, None) => PAGERDUTY.to_owned(),
         };
-        let (url, bearer, receiver) = match (self.format, token, &self.chat_id) {
-            (Format::PagerDuty, Some(key), _) => (url, None, Receiver::PagerDuty(key)),
-            (Format::Telegram, Some(token), Some(chat)) => {
-                let url = format!("{}/bot{}/sendMessage", url.trim_end_matches('/'), token.secret());
-                (url, None, Receiver::Telegram(chat.clone(), token))
+        let (url, bearer) = match (self.format, &token) {
+            (Format::PagerDuty, _) => (url, None),
+            (Format::Telegram, Some(token)) => {
+                (format!("{}/bot{}/sendMessage", url.trim_end_matches('/'), token.secret()), None)
             }
-            (Format::Slack, _, _) => (url, None, Receiver::Slack),
-            // `check` has rejected every other combination.
-            (_, token, _) => (url, token, Receiver::Json),
+            _ => (url, token.as_ref()),
         };
         let options = Options {
             authorities: self.ca_file.as_deref(),
-            token: bearer.as_ref().map(Token::secret),
+            token: bearer.map(Token::secret),
             allow_http: self.allow_http,
             timeout: Duration::from_millis(self.timeout_ms),
         };
-        Ok((Poster::new(&url, &options)?, receiver))
+        Ok((Poster::new(&url, &options)?, token))
     }
 
     fn token(&self) -> Result<Option<Token>, WebhookError> {
@@ -344,8 +359,8 @@ mod tests {
         std::fs::write(&file, "123456:s3cret-s3cret\n").unwrap();
         let text =
             format!("format = 'telegram'\ntoken_file = {file:?}\nchat_id = 5\nurl = 'http://127.0.0.1:9'");
-        let (poster, receiver) = parse(&text).open().unwrap();
-        assert!(!format!("{poster} {poster:?} {receiver:?}").contains("s3cret"));
+        let (poster, token) = parse(&text).open().unwrap();
+        assert!(!format!("{poster} {poster:?} {token:?}").contains("s3cret"));
         let missing = parse("format = 'pagerduty'\ntoken_env = 'INTERLOCK_NO_SUCH_KEY'").open().unwrap_err();
         assert!(missing.to_string().contains("webhook.token_env: "), "{missing}");
         assert!(missing.to_string().contains("INTERLOCK_NO_SUCH_KEY"), "{missing}");

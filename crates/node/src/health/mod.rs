@@ -131,6 +131,7 @@ impl Monitor {
                 .collect(),
             certificate_error: tls.problem,
             webhook_error: (undelivered > 0).then_some(why),
+            receiver_error: self.metrics.webhook.receivers.error(),
         }
     }
 

@@ -4,6 +4,7 @@
 
 mod appends;
 mod proposals;
+mod receivers;
 mod undelivered;
 
 pub(crate) use appends::{Appends, AppendsByPeer};
@@ -39,6 +40,7 @@ pub(crate) struct WebhookMetrics {
     pub(crate) given_up: Counter,
     pub(crate) dropped: Counter,
     pub(crate) alarms: UndeliveredAlarms,
+    pub(crate) receivers: receivers::ReceiverStates,
 }
 
 /// Answered requests to one peer.

@@ -24,7 +24,7 @@ use crate::stopping::until;
 use crate::tls;
 use crate::trail::Recorder;
 use crate::trials::{self, KeyTrials};
-use crate::webhook::{self, Connection};
+use crate::webhook;
 use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
 use interlock_host::Listener;
@@ -83,19 +83,20 @@ pub enum StartError {
 struct Files {
     tls: TlsMaterial,
     token: Option<Token>,
-    webhook: Vec<Connection>,
 }
 
 fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
     config.check()?;
     let tls = tls::load(&config.tls, config.node_id)?;
     let token = config.metrics.token_file.as_deref().map(Token::load).transpose()?;
-    Ok(Files { tls, token, webhook: config.webhook.iter().map(Webhook::open).collect::<Result<_, _>>()? })
+    Ok(Files { tls, token })
 }
 
-/// Does the same checks as a start, up to the point where it opens the data directory.
+/// Does the same checks as a start, up to the point where it opens the data directory. It also reads the secrets
+/// of the webhook, which a start does not need.
 pub fn check_start(config: &NodeConfig) -> Result<(), StartError> {
-    open_files(config).map(drop)
+    open_files(config)?;
+    Ok(Webhook::check_secrets(&config.webhook)?)
 }
 
 /// Checks that the data directory belongs to this node, as a start does. It locks nothing, so the node may be running.
@@ -122,7 +123,7 @@ pub async fn start_on(
     options: StoreOptions,
     config: NodeConfig,
 ) -> Result<RunningNode, StartError> {
-    let Files { tls, token, webhook } = open_files(&config)?;
+    let Files { tls, token } = open_files(&config)?;
     let metrics = Arc::new(Metrics::default());
     let probe = DiskProbe::new(Arc::clone(&disk), &config.data_dir);
     let store = open_store(disk, options, &config, &metrics, &tls)?;
@@ -172,7 +173,7 @@ pub async fn start_on(
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
     serve_clients(&mut tasks, &shared, &outlook.trusted, port("client server", clients))?;
-    start_observers(&mut tasks, &shared, &config, comparison, webhook, store.identity.first_rules);
+    start_observers(&mut tasks, &shared, &config, comparison, store.identity.first_rules);
     let https = https.map(|listener| port("HTTPS server", listener));
     let (keys_max, started_at) = (config.metrics.keys_max, SystemTime::now());
     let scraped = Scraped { metrics, shared: Arc::clone(&shared), admission_control, keys_max, started_at };
@@ -191,7 +192,6 @@ fn start_observers(
     shared: &Arc<Shared>,
     config: &NodeConfig,
     comparison: Comparison,
-    webhook: Vec<Connection>,
     first_rules: Option<u32>,
 ) {
     let Shared { stopping, cluster, findings, health, .. } = &**shared;
@@ -218,13 +218,13 @@ fn start_observers(
     if applied_log::is_wanted() {
         tasks.spawn(until(stopping.clone(), applied_log::run(shared.state.clone(), config.node_id)));
     }
-    for (connection, settings) in webhook.into_iter().zip(&config.webhook) {
+    for settings in &config.webhook {
         let (cluster, metrics) = (Arc::clone(cluster), Arc::clone(&health.metrics.webhook));
         let posting = match settings.format {
             Format::Heartbeat => {
-                webhook::beat(cluster, shared.proposer.clone(), connection.0, settings.every()).boxed()
+                webhook::beat(cluster, shared.proposer.clone(), settings.clone(), metrics).boxed()
             }
-            _ => webhook::run(cluster, Arc::clone(findings), connection, settings, metrics).boxed(),
+            _ => webhook::run(cluster, Arc::clone(findings), settings, metrics).boxed(),
         };
         tasks.spawn(until(stopping.clone(), posting));
     }

@@ -1,10 +1,10 @@
 //! Delivers the posts one after the other. After a failure, it waits and then tries again, with newer alarms first.
+//! While no post waits, it checks that the receiver would get one.
 
+use super::link::Link;
 use super::message::Post;
 use super::queue::{Queue, QueuedPost};
-use crate::config::Receiver;
 use crate::metrics::WebhookMetrics;
-use interlock_telemetry::post::{PostError, Poster};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -19,30 +19,24 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Runs until the sender is dropped and nothing waits any more.
 pub(super) async fn run(
-    (poster, receiver): (Poster, Receiver),
+    link: Link,
     mut waiting: mpsc::Receiver<Post>,
     first_pause: Duration,
     metrics: Arc<WebhookMetrics>,
 ) {
-    let mut delivery = Delivery {
-        poster,
-        receiver,
-        queue: Queue::default(),
-        metrics,
-        first_pause,
-        failed: 0,
-        late: 0,
-        ticket: None,
-    };
+    let mut delivery = Delivery::new(link, first_pause, metrics);
     loop {
         while let Ok(post) = waiting.try_recv() {
             delivery.add(&post);
         }
         let Some(next) = delivery.queue.take() else {
             delivery.ticket = None;
-            match waiting.recv().await {
-                Some(post) => delivery.add(&post),
-                None => return,
+            tokio::select! {
+                post = waiting.recv() => match post {
+                    Some(post) => delivery.add(&post),
+                    None => return,
+                },
+                () = delivery.check_receiver() => {}
             }
             continue;
         };
@@ -59,8 +53,7 @@ pub(super) async fn run(
 }
 
 struct Delivery {
-    poster: Poster,
-    receiver: Receiver,
+    link: Link,
     queue: Queue,
     metrics: Arc<WebhookMetrics>,
     first_pause: Duration,
@@ -70,12 +63,20 @@ struct Delivery {
     late: usize,
     /// See [`Post::ticket`].
     ticket: Option<Arc<()>>,
+    /// The cluster and the node of the newest post.
+    sender: (String, u64),
 }
 
 impl Delivery {
+    fn new(link: Link, first_pause: Duration, metrics: Arc<WebhookMetrics>) -> Self {
+        let sender = (String::new(), 0);
+        Self { link, queue: Queue::default(), metrics, first_pause, failed: 0, late: 0, ticket: None, sender }
+    }
+
     fn add(&mut self, post: &Post) {
         self.ticket = Some(Arc::clone(&post.ticket));
-        for post in self.receiver.queued_posts(post, Instant::now()) {
+        self.sender = (post.cluster.clone(), post.node);
+        for post in self.link.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {
                 self.metrics.dropped.add_one();
                 self.count_lost_alarm(&dropped, TOO_MANY);
@@ -85,58 +86,63 @@ impl Delivery {
 
     /// Tries to deliver a post. Returns the pause before the next attempt, if it failed.
     async fn deliver(&mut self, (at, post): (usize, QueuedPost)) -> Option<Duration> {
-        let error = match self.poster.post_json(post.body.clone()).await {
-            Ok(()) => {
+        let failure = match self.link.post(&post.body).await {
+            Ok(webhook) => {
                 if self.failed > 0 {
-                    info!(webhook = %self.poster, failed = self.failed, "webhook message sent");
+                    info!(webhook, failed = self.failed, "webhook message sent");
                 }
                 self.failed = 0;
                 self.metrics.delivered.add_one();
                 self.count_late(None);
                 return None;
             }
-            Err(error) => error,
+            Err(failure) => failure,
         };
-        let reason = self.receiver.reason_of(&error);
-        let (wanted, moved) = match &error {
-            PostError::Refused { status, retry_after, body } => {
-                let wanted = retry_after.or_else(|| self.receiver.retry_after(status.as_u16(), body));
-                (wanted, self.receiver.update_chat(body))
-            }
-            PostError::Http(_) => (None, false),
-        };
-        let why = self.receiver.why(&error);
-        if moved {
-            // The chat has another ID now, in all posts.
-            self.keep((at, post), &error);
-            self.queue.bodies().for_each(|body| self.receiver.readdress(body));
-            let chat_id = self.receiver.chat();
-            warn!(webhook = %self.poster, chat_id, "the chat has a new ID: change chat_id in node.toml");
+        let error = &failure.why;
+        let pause = self.pause();
+        self.failed = self.failed.saturating_add(1);
+
+        if !failure.may_pass {
+            warn!(error, "webhook message rejected; dropped");
+            self.give_up(&post, error);
+            self.count_late(None);
             return None;
         }
-        if !error.may_pass() {
-            warn!(webhook = %self.poster, %error, reason, "webhook message rejected; dropped");
-            self.metrics.given_up.add_one();
-            self.count_lost_alarm(&post, &why);
-            return None;
+
+        let pause = failure.retry_after.map_or(pause, |wanted| wanted.clamp(pause, RETRY_AFTER_MAX));
+        warn!(error, tried = self.failed, pause_ms = pause.as_millis(), "webhook unreachable; retrying");
+        if let Some(too_old) = self.queue.failed((at, post), Instant::now()) {
+            warn!(error, "webhook unreachable; message dropped");
+            self.give_up(&too_old, error);
         }
-        let pause = self.first_pause.saturating_mul(1 << self.failed.min(16)).min(PAUSE_MAX);
-        self.failed += 1;
-        let pause = wanted.map_or(pause, |wanted| wanted.clamp(pause, RETRY_AFTER_MAX));
-        let (tried, pause_ms) = (self.failed, pause.as_millis());
-        warn!(webhook = %self.poster, %error, reason, tried, pause_ms, "webhook unreachable; retrying");
-        self.keep((at, post), &error);
-        self.count_late(Some(&why));
+        self.count_late(Some(error));
         Some(pause)
     }
 
-    /// Puts a post back for another attempt, unless it is too old.
-    fn keep(&mut self, failed: (usize, QueuedPost), error: &PostError) {
-        let Some(lost) = self.queue.failed(failed, Instant::now()) else { return };
-        let reason = self.receiver.reason_of(error);
-        warn!(webhook = %self.poster, %error, reason, "webhook unreachable; message dropped");
+    /// Waits until a check is due, and makes it. After a lost post, only another post shows that the receiver works.
+    async fn check_receiver(&mut self) {
+        if self.failed == 0 {
+            tokio::time::sleep(self.link.probe_after()).await;
+            return self.link.probe().await;
+        }
+
+        tokio::time::sleep(self.pause()).await;
+        let (cluster, node) = self.sender.clone();
+        for body in self.link.receiver.notice_of_loss(cluster, node, crate::wall_clock::unix_ms()) {
+            match self.link.post(&body).await {
+                Ok(_) => self.failed = 0,
+                Err(_) => self.failed = self.failed.saturating_add(1),
+            }
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        self.first_pause.saturating_mul(1 << self.failed.min(16)).min(PAUSE_MAX)
+    }
+
+    fn give_up(&self, post: &QueuedPost, why: &str) {
         self.metrics.given_up.add_one();
-        self.count_lost_alarm(&lost, &self.receiver.why(error));
+        self.count_lost_alarm(post, why);
     }
 
     fn count_late(&mut self, why: Option<&str>) {

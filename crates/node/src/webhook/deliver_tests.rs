@@ -65,7 +65,7 @@ fn settings(directory: &Path, format: &str, url: &str) -> Webhook {
 async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Value, Instant)> {
     let directory = tempfile::tempdir().unwrap();
     let (tries, (url, got)) = (answers.len(), stand_in(answers).await);
-    let connection = settings(directory.path(), format, &format!("{url}{path}")).open().unwrap();
+    let settings = settings(directory.path(), format, &format!("{url}{path}"));
     let (posts, waiting) = mpsc::channel(1);
     let key = Some("val".to_owned());
     let text = "no standby <is> ready".to_owned();
@@ -82,7 +82,7 @@ async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Va
     posts.send(post).await.unwrap();
     drop(posts);
     let metrics = Arc::new(WebhookMetrics::default());
-    run(connection, waiting, Duration::from_millis(20), Arc::clone(&metrics)).await;
+    run(Link::new(&settings, &metrics), waiting, Duration::from_millis(20), Arc::clone(&metrics)).await;
     assert_eq!((metrics.delivered.get(), metrics.given_up.get()), (1, 0), "{format}");
     let got = got.await.unwrap();
     assert_eq!(got.len(), tries);
@@ -147,18 +147,18 @@ async fn a_telegram_group_with_a_new_id_gets_the_alarm_at_once() {
 #[tokio::test]
 async fn a_lost_alarm_is_counted_for_operators() {
     let directory = tempfile::tempdir().unwrap();
-    let (url, got) = stand_in(vec![answer("404 Not Found", "no_service")]).await;
-    let connection = settings(directory.path(), "slack", &url).open().unwrap();
+    let (url, got) = stand_in(vec![answer("400 Bad Request", "invalid_payload")]).await;
+    let settings = settings(directory.path(), "slack", &url);
     let (posts, waiting) = mpsc::channel(1);
     let (id, alarm, text) = ("1".to_owned(), Some("no_candidate"), "x".to_owned());
     let message = Message { id, kind: "alarm", alarm, key: None, text, at_ms: None, ..Message::default() };
     posts.send(Post { messages: vec![message], ..Post::new("4f1e".to_owned(), 2) }).await.unwrap();
     drop(posts);
     let metrics = Arc::new(WebhookMetrics::default());
-    run(connection, waiting, Duration::from_millis(100), Arc::clone(&metrics)).await;
+    run(Link::new(&settings, &metrics), waiting, Duration::from_millis(100), Arc::clone(&metrics)).await;
     got.await.unwrap();
     let (lost, why) = metrics.alarms.read(Instant::now());
-    assert!(lost == 1 && why.ends_with("404 Not Found: no_service"), "{lost} {why}");
+    assert!(lost == 1 && why.ends_with("400 Bad Request: invalid_payload"), "{lost} {why}");
 }
 
 fn post_of(kind: &'static str, key: &str) -> Post {
@@ -176,20 +176,15 @@ fn post_of(kind: &'static str, key: &str) -> Post {
 }
 
 /// A delivery to a simulated server with these answers. It pauses for one second after the first failure.
-async fn delivery(format: &str, answers: Vec<String>) -> Delivery {
-    let (directory, (url, _got)) = (tempfile::tempdir().unwrap(), stand_in(answers).await);
-    let settings = Webhook { timeout_ms: 60_000, ..settings(directory.path(), format, &url) };
-    let ((poster, receiver), first_pause) = (settings.open().unwrap(), Duration::from_secs(1));
-    Delivery {
-        late: 0,
-        ticket: None,
-        poster,
-        receiver,
-        queue: Queue::default(),
-        metrics: Arc::default(),
-        first_pause,
-        failed: 0,
-    }
+async fn delivery(answers: Vec<String>) -> Delivery {
+    let (url, _got) = stand_in(answers).await;
+    delivery_to(Webhook::to(&url))
+}
+
+fn delivery_to(settings: Webhook) -> Delivery {
+    let metrics = Arc::default();
+    let link = Link::new(&Webhook { timeout_ms: 60_000, ..settings }, &metrics);
+    Delivery::new(link, Duration::from_secs(1), metrics)
 }
 
 /// Tries the next post. Returns the pause in seconds, and the number of alarms that operators are warned of.
@@ -206,7 +201,7 @@ async fn the_pause_doubles_up_to_its_limit_and_starts_again_after_a_success() {
     let mut answers = vec![String::new(), busy("408 Late"), busy("429 Busy"), busy("502 Down")];
     answers.extend(["503 Busy", "503 Busy", "503 Busy", "200 OK", "503 Busy"].map(busy));
     answers.extend([120, 9_000, 0].map(|seconds| busy(&format!("429 Busy\r\nRetry-After: {seconds}"))));
-    let mut delivery = delivery("json", answers).await;
+    let mut delivery = delivery(answers).await;
     delivery.add(&post_of("alarm", "a"));
     for seconds in [1, 2, 4, 8, 16, 30, 30] {
         assert_eq!(attempt(&mut delivery).await, (Some(seconds), 1));
@@ -221,7 +216,7 @@ async fn the_pause_doubles_up_to_its_limit_and_starts_again_after_a_success() {
 #[tokio::test]
 async fn a_rejected_post_is_dropped_alone_and_only_an_alarm_is_a_warning() {
     let answers = ["400 Bad", "400 Bad", "200 OK"].map(|head| answer(head, "{}")).to_vec();
-    let mut delivery = delivery("json", answers).await;
+    let mut delivery = delivery(answers).await;
     for (kind, lost) in [("key_frozen", 0), ("alarm", 1)] {
         delivery.add(&post_of(kind, "a"));
         delivery.add(&post_of("key_unfrozen", kind));
@@ -229,17 +224,17 @@ async fn a_rejected_post_is_dropped_alone_and_only_an_alarm_is_a_warning() {
     }
     assert_eq!(attempt(&mut delivery).await, (None, 1), "a success brings no lost alarm back");
     assert_eq!((delivery.metrics.given_up.get(), delivery.metrics.delivered.get()), (2, 1));
-    assert_eq!(delivery.queue.bodies().count(), 1);
+    assert_eq!(delivery.queue.len(), 1);
 }
 
 #[tokio::test]
 async fn an_alarm_that_is_too_old_or_has_no_room_is_counted_as_lost() {
-    let mut delivery = delivery("json", vec![answer("503 Busy", "{}")]).await;
+    let mut delivery = delivery(vec![answer("503 Busy", "{}")]).await;
     let (mut post, long_ago) =
         (post_of("alarm", "a"), Instant::now().checked_sub(Duration::from_secs(3_600)));
     delivery.queue.add(QueuedPost::new(b"{}".to_vec(), &post.messages, long_ago.unwrap()));
     assert_eq!(attempt(&mut delivery).await, (Some(1), 1));
-    assert_eq!((delivery.metrics.given_up.get(), delivery.queue.bodies().count()), (1, 0));
+    assert_eq!((delivery.metrics.given_up.get(), delivery.queue.len()), (1, 0));
     delivery.queue.add(QueuedPost::new(vec![b' '; 8 * 1024 * 1024], &post.messages, Instant::now()));
     post.messages[0].key = None;
     delivery.add(&post);
@@ -248,26 +243,53 @@ async fn an_alarm_that_is_too_old_or_has_no_room_is_counted_as_lost() {
 
 const MOVED: &str = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-1007}}"#;
 
-/// Bug: the alarm vanished without a count or a log line.
 #[tokio::test]
-async fn an_alarm_that_is_too_old_for_the_new_chat_is_counted_as_lost() {
-    let mut delivery = delivery("telegram", vec![answer("400 Bad Request", MOVED)]).await;
-    let long_ago = Instant::now().checked_sub(Duration::from_secs(3_600)).unwrap();
-    delivery.queue.add(QueuedPost::new(b"{}".to_vec(), &post_of("alarm", "a").messages, long_ago));
-    assert_eq!(attempt(&mut delivery).await, (None, 1));
-    assert_eq!((delivery.metrics.given_up.get(), delivery.queue.bodies().count()), (1, 0));
+async fn all_waiting_posts_go_to_the_new_chat() {
+    let directory = tempfile::tempdir().unwrap();
+    let taken = answer("200 OK", "{}");
+    let (url, got) = stand_in(vec![answer("400 Bad Request", MOVED), taken.clone(), taken]).await;
+    let mut delivery = delivery_to(settings(directory.path(), "telegram", &url));
+    delivery.add(&post_of("alarm", "a"));
+    delivery.add(&post_of("alarm", "b"));
+    assert_eq!([attempt(&mut delivery).await, attempt(&mut delivery).await], [(None, 0); 2]);
+    let chats = got.await.unwrap().into_iter().map(|(_, body, _)| body["chat_id"].clone());
+    assert_eq!(chats.collect::<Vec<_>>(), [-100_500, -1007, -1007]);
 }
 
 #[tokio::test]
-async fn all_waiting_and_later_posts_go_to_the_new_chat() {
-    let mut delivery = delivery("telegram", vec![answer("400 Bad Request", MOVED)]).await;
+async fn a_waiting_alarm_outlasts_a_revoked_and_a_missing_secret() {
+    const NEW: &str = "654321:new-new-new-new";
+    for format in ["json", "pagerduty", "telegram"] {
+        let directory = tempfile::tempdir().unwrap();
+        let (url, got) = stand_in(vec![answer("401 Revoked", "{}"), answer("200 OK", "{}")]).await;
+        let mut delivery = delivery_to(settings(directory.path(), format, &url));
+        delivery.add(&post_of("alarm", "a"));
+        assert_eq!(attempt(&mut delivery).await, (Some(1), 1));
+
+        std::fs::remove_file(directory.path().join("token")).unwrap();
+        assert_eq!(attempt(&mut delivery).await, (Some(2), 1));
+        assert!(delivery.metrics.receivers.error().unwrap().starts_with("webhook.token_file: "));
+
+        std::fs::write(directory.path().join("token"), NEW).unwrap();
+        assert_eq!(attempt(&mut delivery).await, (None, 0));
+        let request = format!("{:?}", got.await.unwrap()[1]);
+        assert!(request.contains(NEW) && !request.contains(SECRET), "{request}");
+    }
+}
+
+#[tokio::test]
+async fn after_a_lost_post_only_a_post_that_pages_no_one_clears_the_receiver() {
+    let directory = tempfile::tempdir().unwrap();
+    let (url, got) = stand_in(["400 Bad", "400 Bad", "202 OK"].map(|head| answer(head, "{}")).to_vec()).await;
+    let mut delivery = delivery_to(settings(directory.path(), "pagerduty", &url));
+    delivery.first_pause = Duration::ZERO;
     delivery.add(&post_of("alarm", "a"));
-    delivery.add(&post_of("alarm", "b"));
-    assert_eq!(attempt(&mut delivery).await.0, None);
-    delivery.add(&post_of("alarm", "c"));
-    let chats =
-        delivery.queue.bodies().map(|body| serde_json::from_slice::<Value>(body).unwrap()["chat_id"].take());
-    assert_eq!(chats.collect::<Vec<_>>(), [-1007; 3]);
+    attempt(&mut delivery).await;
+    for is_blocked in [true, false] {
+        delivery.check_receiver().await;
+        assert_eq!(delivery.metrics.receivers.are_alarms_blocked(), is_blocked);
+    }
+    assert_eq!(got.await.unwrap()[2].1["event_action"], "resolve");
 }
 
 #[tokio::test]
@@ -275,11 +297,16 @@ async fn alarms_overtake_what_waits_and_posts_that_come_during_a_pause_are_kept(
     let directory = tempfile::tempdir().unwrap();
     let heads = ["503 Busy", "200 OK", "200 OK", "200 OK"];
     let (url, got) = stand_in(heads.map(|head| answer(head, "{}")).to_vec()).await;
-    let connection = settings(directory.path(), "json", &url).open().unwrap();
+    let settings = settings(directory.path(), "json", &url);
     let ((posts, waiting), metrics) = (mpsc::channel(2), Arc::new(WebhookMetrics::default()));
     posts.send(post_of("key_unfrozen", "end")).await.unwrap();
     posts.send(post_of("alarm", "first")).await.unwrap();
-    let running = tokio::spawn(run(connection, waiting, Duration::from_millis(100), Arc::clone(&metrics)));
+    let running = tokio::spawn(run(
+        Link::new(&settings, &metrics),
+        waiting,
+        Duration::from_millis(100),
+        Arc::clone(&metrics),
+    ));
     let has_failed = async || (!metrics.alarms.read(Instant::now()).1.is_empty()).then_some(());
     crate::test_nodes::eventually("a failed attempt", has_failed).await;
     posts.send(post_of("alarm", "late")).await.unwrap();

@@ -1,12 +1,14 @@
-//! A sign of life for an outside service. A cluster that is lost cannot report that, but the service notices the
-//! silence.
+//! A sign of life for an outside service. A cluster cannot report that it is lost, or that its alarms reach no
+//! receiver. But the service notices the silence.
 
+use super::link::Link;
 use super::message::Post;
 use crate::cluster::Cluster;
+use crate::config::Webhook;
+use crate::metrics::WebhookMetrics;
 use crate::proposer::Proposer;
-use interlock_telemetry::post::Poster;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A new leader sends its first sign after at most this time.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
@@ -15,18 +17,26 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 pub(crate) async fn beat(
     cluster: Arc<Cluster>,
     proposer: Proposer,
-    poster: Poster,
-    every: Duration,
+    settings: Webhook,
+    metrics: Arc<WebhookMetrics>,
 ) -> String {
+    let mut link = Link::new(&settings, &metrics);
     let post = Post::new(cluster.local.cluster.to_string(), cluster.local.node_id);
     let body = serde_json::to_vec(&post).unwrap_or_default();
+    let mut probed_at = Instant::now();
     loop {
-        let mut pause = every.min(RETRY_AFTER);
-        if cluster.linearizable().await.is_ok() && proposer.note(Vec::new()).await.is_ok() {
-            match poster.post_json(body.clone()).await {
-                Ok(()) => pause = every,
-                Err(error) => tracing::warn!(webhook = %poster, %error, "heartbeat not delivered; retrying"),
+        let mut pause = settings.every().min(RETRY_AFTER);
+        let is_alive = cluster.linearizable().await.is_ok()
+            && !metrics.receivers.are_alarms_blocked()
+            && proposer.note(Vec::new()).await.is_ok();
+        if is_alive {
+            match link.post(&body).await {
+                Ok(_) => pause = settings.every(),
+                Err(failure) => tracing::warn!(error = failure.why, "heartbeat not delivered; retrying"),
             }
+        } else if probed_at.elapsed() >= link.probe_after() {
+            link.probe().await;
+            probed_at = Instant::now();
         }
         tokio::time::sleep(pause).await;
     }

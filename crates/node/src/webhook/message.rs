@@ -45,6 +45,13 @@ impl Post {
             ticket: Arc::default(),
         }
     }
+
+    /// A post that only shows whether posts arrive.
+    pub(super) fn test(cluster: String, node: u64, text: &str, at_ms: Option<u64>) -> Self {
+        let id = format!("{node}-test-{}", at_ms.unwrap_or_default());
+        let message = Message { id, kind: "test", text: text.to_owned(), at_ms, ..Message::default() };
+        Self { messages: vec![message], ..Self::new(cluster, node) }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

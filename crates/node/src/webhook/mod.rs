@@ -8,6 +8,7 @@
 mod deliver;
 mod halts;
 mod heartbeat;
+mod link;
 mod message;
 mod news;
 mod queue;
@@ -17,7 +18,7 @@ mod unsent;
 
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
-use crate::config::{Receiver, Webhook};
+use crate::config::Webhook;
 use crate::failover::{AlarmSet, Findings};
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
@@ -26,7 +27,7 @@ use halts::Halts;
 use interlock_core::{AuditChain, KeyId, Verdict};
 use interlock_health::Severity;
 use interlock_store::{Applied, AppliedEntry};
-use interlock_telemetry::post::Poster;
+use link::Link;
 use message::{Message, Post};
 use news::Notifier;
 use std::sync::Arc;
@@ -43,21 +44,18 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Posts that may wait for the end of an attempt. Further messages stay in [`UnsentAlarms`].
 const POSTS_MAX: usize = 64;
 
-/// The connection to the receiver, and its kind.
-pub(crate) type Connection = (Poster, Receiver);
-
 /// Sends posts to one receiver while the node runs.
 pub(crate) fn run(
     cluster: Arc<Cluster>,
     findings: Arc<Findings>,
-    connection: Connection,
     settings: &Webhook,
     metrics: Arc<WebhookMetrics>,
 ) -> impl Future<Output = String> + use<> {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
-    let messages_max = connection.1.messages_max();
+    let link = Link::new(settings, &metrics);
+    let messages_max = link.receiver.messages_max();
     let first_pause = Duration::from_millis(settings.retry_first_ms);
-    let delivering = deliver::run(connection, waiting, first_pause, Arc::clone(&metrics));
+    let delivering = deliver::run(link, waiting, first_pause, Arc::clone(&metrics));
     let posting = AlarmPoster::new(cluster, findings, posts, metrics, settings, messages_max).run();
     // Both end only with the node.
     async {

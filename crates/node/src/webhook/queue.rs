@@ -96,8 +96,9 @@ impl Queue {
         self.0.iter().filter(|post| post.is_alarm() && post.tried > 0).count()
     }
 
-    pub(super) fn bodies(&mut self) -> impl Iterator<Item = &mut Vec<u8>> {
-        self.0.iter_mut().map(|post| &mut post.body)
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
     }
 }
 

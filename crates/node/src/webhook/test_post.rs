@@ -1,9 +1,10 @@
 //! Sends one message to the webhook, so that an operator sees whether it arrives.
 
-use super::message::{Message, Post};
+use super::link::Link;
+use super::message::Post;
 use crate::config::{NodeConfig, Webhook, WebhookError};
 use crate::wall_clock::unix_ms;
-use interlock_telemetry::post::PostError;
+use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TestWebhookError {
@@ -12,46 +13,35 @@ pub enum TestWebhookError {
     /// A file in the settings cannot be used.
     #[error(transparent)]
     Settings(#[from] WebhookError),
-    #[error("{webhook}: {why}")]
-    NotDelivered { webhook: String, why: String },
+    #[error("{0}")]
+    NotDelivered(String),
 }
 
 /// Sends one message to each receiver of this node. Returns their addresses without the secret parts.
 /// There is only one attempt.
 pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookError> {
-    let mut addresses = Vec::new();
-    for settings in &config.webhook {
-        addresses.push(test_one(config, settings).await?);
+    if config.webhook.is_empty() {
+        return Err(TestWebhookError::NotConfigured);
     }
-    if addresses.is_empty() { Err(TestWebhookError::NotConfigured) } else { Ok(addresses.join(", ")) }
+    Webhook::check_secrets(&config.webhook)?;
+
+    let cluster = config.cluster_id.as_deref().unwrap_or("without cluster_id in node.toml");
+    let outcomes = test_receivers(&config.webhook, cluster, config.node_id).await;
+    let addresses: Result<Vec<_>, _> = outcomes.into_iter().collect();
+    Ok(addresses.map_err(TestWebhookError::NotDelivered)?.join(", "))
 }
 
-async fn test_one(config: &NodeConfig, settings: &Webhook) -> Result<String, TestWebhookError> {
-    let (poster, mut receiver) = settings.open()?;
-    let (node, at_ms) = (config.node_id, unix_ms());
-    let message = Message {
-        id: format!("{node}-test-{}", at_ms.unwrap_or_default()),
-        kind: "test",
-        alarm: None,
-        key: None,
-        text: "sent by `interlock node test-webhook`".to_owned(),
-        at_ms,
-        ..Message::default()
-    };
-    let cluster = config.cluster_id.clone().unwrap_or_else(|| "without cluster_id in node.toml".to_owned());
-    let post = Post { messages: vec![message], ..Post::new(cluster, node) };
-    for mut body in receiver.bodies(&post) {
-        let mut sent = poster.post_json(body.clone()).await;
-        if let Err(PostError::Refused { body: answer, .. }) = &sent
-            && receiver.update_chat(answer)
-        {
-            receiver.readdress(&mut body);
-            sent = poster.post_json(body).await;
-        }
-        sent.map_err(|error| TestWebhookError::NotDelivered {
-            webhook: poster.to_string(),
-            why: receiver.why(&error),
-        })?;
+/// Posts to all receivers at the same time. Returns the address of each one, or why it failed.
+pub(crate) async fn test_receivers(all: &[Webhook], cluster: &str, node: u64) -> Vec<Result<String, String>> {
+    let post = Post::test(cluster.to_owned(), node, "sent by `interlock node test-webhook`", unix_ms());
+    futures::future::join_all(all.iter().map(|settings| test_one(settings, &post))).await
+}
+
+async fn test_one(settings: &Webhook, post: &Post) -> Result<String, String> {
+    let mut link = Link::new(settings, &Arc::default());
+    let mut address = String::new();
+    for body in link.receiver.bodies(post) {
+        address = link.post(&body).await.map_err(|failure| failure.why)?;
     }
-    Ok(poster.to_string())
+    Ok(address)
 }

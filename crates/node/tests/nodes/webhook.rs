@@ -275,12 +275,12 @@ async fn a_receiver_that_hangs_holds_nothing_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_webhook_that_cannot_be_used_stops_the_start() {
+async fn a_missing_file_fails_the_check_and_an_unsafe_address_the_start() {
     let mut cluster = Cluster::formatted();
     let config = &mut cluster.configs[0];
     config.webhook =
         vec![Webhook { ca_file: Some("nowhere.pem".into()), ..Webhook::to("https://localhost/s3cret") }];
-    let Err(error) = start(config.clone()).await else { panic!("started without authorities") };
+    let error = interlock_node::check_start(config).unwrap_err();
     assert!(matches!(error, StartError::Webhook(WebhookError::Target(_))), "{error}");
     assert!(error.to_string().contains("nowhere.pem") && !error.to_string().contains("s3cret"), "{error}");
     config.webhook = vec![Webhook::to("http://192.0.2.1/s3cret")];
@@ -329,4 +329,37 @@ async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_no
     .await;
     assert!(other_keys.messages().iter().all(|message| message["key"].is_null()));
     assert_eq!(outside.messages(), [] as [Value; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_run_without_their_secret_but_send_no_sign_of_life_until_they_have_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let url_file = directory.path().join("url");
+    let chat = Receiver::answering(&[]);
+    // Like Uptime Kuma before 2.0.
+    let outside =
+        Server::start(|request| response(if request.what == "GET /" { "200 x" } else { "404 x" }, ""));
+    let mut cluster = Cluster::formatted();
+    for index in 0..3 {
+        cluster.configs[index].webhook = vec![
+            Webhook { format: Format::Heartbeat, every_seconds: Some(1), ..Webhook::to(&outside.url()) },
+            Webhook { url_file: Some(url_file.clone()), retry_first_ms: 100, ..Webhook::default() },
+        ];
+        cluster.start(index).await;
+    }
+    let key = add_key(&cluster).await;
+    Actor::start(&cluster, "alpha", Script::new(&key, 1)).wait_for_lease().await;
+    eventually("a problem of each node", async || {
+        let request = v1::NodeStatusRequest { with_health: true, brief: true };
+        let status = cluster.operator(cluster.leader().await).node_status(request).await;
+        let problems = status.map_err(|error| error.to_string())?.into_inner().health.unwrap().problems;
+        let count = problems.iter().filter(|problem| problem.text.contains("webhook.url_file: ")).count();
+        if count == 3 { Ok(()) } else { Err(format!("{problems:?}")) }
+    })
+    .await;
+    assert!(outside.requests().is_empty(), "a sign of life, although no alarm can arrive");
+
+    std::fs::write(&url_file, chat.url()).unwrap();
+    chat.wait_for("alarm", "no standby is ready").await;
+    eventually("a sign of life", async || outside.requests().iter().any(|it| it.what == "GET /")).await;
 }

@@ -1,10 +1,13 @@
 //! The secret with which other machines can read the metrics.
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 /// Shorter tokens could be guessed.
 const TOKEN_BYTES_MIN: usize = 16;
 const TOKEN_BYTES_MAX: usize = 1024;
+/// No more of a file is read.
+const FILE_BYTES_MAX: u64 = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
@@ -26,7 +29,8 @@ pub struct Token(String);
 
 impl Token {
     pub fn load(path: &Path) -> Result<Self, TokenError> {
-        let read = std::fs::read_to_string(path);
+        let read =
+            std::fs::File::open(path).and_then(|file| std::io::read_to_string(file.take(FILE_BYTES_MAX)));
         let text = read.map_err(|source| TokenError::Read { path: path.to_owned(), source })?;
         Self::parse(&text).map_err(|found| TokenError::Unsound { path: path.to_owned(), found })
     }
@@ -38,7 +42,7 @@ impl Token {
 
     /// Parses one line. The error is its length.
     pub fn parse(text: &str) -> Result<Self, usize> {
-        let line = text.trim_end_matches(['\r', '\n']);
+        let line = text.trim_start_matches('\u{feff}').trim();
         let sound = (TOKEN_BYTES_MIN..=TOKEN_BYTES_MAX).contains(&line.len())
             && line.bytes().all(|byte| byte.is_ascii_graphic());
         if sound { Ok(Self(line.to_owned())) } else { Err(line.len()) }
@@ -64,6 +68,8 @@ mod tests {
     #[test]
     fn a_token_is_one_line_that_nobody_guesses() {
         assert!(Token::parse("0123456789abcdef\r\n").unwrap().is("0123456789abcdef"));
+        assert!(Token::parse("\u{feff}0123456789abcdef \n").unwrap().is("0123456789abcdef"));
+        Token::load(Path::new("/dev/zero")).unwrap_err();
         for unsound in ["", "\n", "short", "0123456789abcde f", "0123456789abcdef\nmore"] {
             Token::parse(unsound).unwrap_err();
         }

@@ -1,7 +1,6 @@
 //! For chats: one text with a line for each message.
 
 use super::digest;
-use crate::config::ChatId;
 use crate::webhook::message::Post;
 use serde_json::{Value, json};
 
@@ -18,10 +17,10 @@ pub(super) fn slack(post: &Post) -> Value {
 }
 
 /// For `sendMessage` of a Telegram bot.
-pub(super) fn telegram(post: &Post, chat: &ChatId) -> Value {
+pub(super) fn telegram(post: &Post) -> Value {
     let line = |title: &str, said: &str| format!("<b>{}</b>: {}", escaped(title), escaped(said));
     let text = digest(post, TELEGRAM_TEXT_MAX, line);
-    json!({ "chat_id": chat, "text": text, "parse_mode": "HTML", "link_preview_options": { "is_disabled": true } })
+    json!({ "text": text, "parse_mode": "HTML", "link_preview_options": { "is_disabled": true } })
 }
 
 /// Even without markup, these three characters start links and notifications of people and channels in Slack.

@@ -9,7 +9,7 @@ use super::message::{Message, Post};
 use super::queue::QueuedPost;
 use crate::config::{ChatId, Receiver};
 use interlock_core::text::is_hidden;
-use interlock_telemetry::post::PostError;
+use interlock_telemetry::http::Token;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -24,7 +24,7 @@ impl Receiver {
     pub(super) fn messages_max(&self) -> usize {
         match self {
             Self::Json => 100,
-            Self::Slack | Self::PagerDuty(_) | Self::Telegram(..) => 1_000,
+            Self::Slack | Self::PagerDuty | Self::Telegram(..) => 1_000,
         }
     }
 
@@ -34,7 +34,7 @@ impl Receiver {
             let bodies = self.bodies(post).into_iter();
             bodies.map(|body| QueuedPost::new(body, &post.messages, now)).collect::<Vec<_>>()
         };
-        let Self::PagerDuty(_) = self else { return of(post) };
+        let Self::PagerDuty = self else { return of(post) };
         let part = |messages, more, caught_up| Post { messages, more, caught_up, ..post.clone() };
         let mut queued_posts: Vec<QueuedPost> =
             post.messages.iter().flat_map(|message| of(&part(vec![message.clone()], 0, false))).collect();
@@ -42,25 +42,23 @@ impl Receiver {
         queued_posts
     }
 
-    /// The requests for one post, in this order.
+    /// The requests for one post, in this order. [`Self::addressed`] completes each one.
     pub(super) fn bodies(&self, post: &Post) -> Vec<Vec<u8>> {
         let bodies = match self {
             Self::Json => return serde_json::to_vec(post).into_iter().collect(),
             Self::Slack => vec![chat::slack(post)],
-            Self::PagerDuty(key) => pagerduty::bodies(post, key),
-            Self::Telegram(chat, _) => vec![chat::telegram(post, chat)],
+            Self::PagerDuty => pagerduty::bodies(post),
+            Self::Telegram(_) => vec![chat::telegram(post)],
         };
         bodies.into_iter().map(|body| body.to_string().into_bytes()).collect()
     }
 
     /// The reason for a refusal, from the receiver's answer, without secrets. `None`: there is no reason, or the kind
     /// of receiver is unknown.
-    pub(super) fn reason(&self, answer: &str) -> Option<String> {
-        let secret = match self {
-            Self::Json => return None,
-            Self::Slack => None,
-            Self::PagerDuty(token) | Self::Telegram(_, token) => Some(token.secret()),
-        };
+    pub(super) fn reason(&self, answer: &str, token: Option<&Token>) -> Option<String> {
+        if let Self::Json = self {
+            return None;
+        }
         let said = match serde_json::from_str::<Value>(answer) {
             Ok(answer) => {
                 let errors = answer["errors"].as_array().into_iter().flatten();
@@ -70,26 +68,25 @@ impl Receiver {
             Err(_) => answer.to_owned(),
         };
         // Search the whole text, because the limit could cut a secret in two.
-        let has_secret = secret.is_some_and(|secret| said.contains(secret));
+        let has_secret = token.is_some_and(|token| said.contains(token.secret()));
         let said = one_line(&said, REASON_MAX);
         (!said.is_empty() && !has_secret).then_some(said)
     }
 
-    pub(super) fn reason_of(&self, error: &PostError) -> Option<String> {
-        let PostError::Refused { body, .. } = error else { return None };
-        self.reason(body)
-    }
-
-    /// The failure with the reason of the receiver, as one line without secrets.
-    pub(super) fn why(&self, error: &PostError) -> String {
-        self.reason_of(error).map_or_else(|| error.to_string(), |reason| format!("{error}: {reason}"))
+    /// The requests that follow lost posts. They page no one.
+    pub(super) fn notice_of_loss(&self, cluster: String, node: u64, at_ms: Option<u64>) -> Vec<Vec<u8>> {
+        let text = "earlier messages did not arrive here: run `interlock status`";
+        self.bodies(&match self {
+            Self::PagerDuty => Post { caught_up: true, ..Post::new(cluster, node) },
+            Self::Json | Self::Slack | Self::Telegram(_) => Post::test(cluster, node, text, at_ms),
+        })
     }
 
     /// The pause that the receiver needs after this answer, if it has no HTTP header for it.
     pub(super) fn retry_after(&self, status: u16, answer: &str) -> Option<Duration> {
         match self {
             Self::Json | Self::Slack => None,
-            Self::PagerDuty(_) => (status == 429).then_some(PAGERDUTY_PAUSE),
+            Self::PagerDuty => (status == 429).then_some(PAGERDUTY_PAUSE),
             Self::Telegram(..) => parameter(answer, "retry_after")?.as_u64().map(Duration::from_secs),
         }
     }
@@ -97,7 +94,7 @@ impl Receiver {
     /// Takes a new chat ID from the answer, and returns whether there was one. A Telegram group gets a new ID when it
     /// becomes a supergroup.
     pub(super) fn update_chat(&mut self, answer: &str) -> bool {
-        let Self::Telegram(chat, _) = self else { return false };
+        let Self::Telegram(chat) = self else { return false };
         let moved = parameter(answer, "migrate_to_chat_id").and_then(|id| id.as_i64()).map(ChatId::Number);
         let Some(moved) = moved.filter(|moved| moved != chat) else { return false };
         *chat = moved;
@@ -106,18 +103,20 @@ impl Receiver {
 
     /// The present chat, for the log.
     pub(super) fn chat(&self) -> Option<String> {
-        let Self::Telegram(chat, _) = self else { return None };
+        let Self::Telegram(chat) = self else { return None };
         Some(json!(chat).to_string())
     }
 
-    /// Writes the ID of the present chat into a waiting request.
-    pub(super) fn readdress(&self, body: &mut Vec<u8>) {
-        if let Self::Telegram(chat, _) = self
-            && let Ok(mut request) = serde_json::from_slice::<Value>(body)
-        {
-            request["chat_id"] = json!(chat);
-            *body = request.to_string().into_bytes();
-        }
+    /// Adds the recipient to a request. It can change while the request waits.
+    pub(super) fn addressed(&self, body: &[u8], token: Option<&Token>) -> Vec<u8> {
+        let (field, recipient) = match self {
+            Self::Json | Self::Slack => return body.to_vec(),
+            Self::PagerDuty => ("routing_key", json!(token.map(Token::secret))),
+            Self::Telegram(chat) => ("chat_id", json!(chat)),
+        };
+        let mut request: serde_json::Map<String, Value> = serde_json::from_slice(body).unwrap_or_default();
+        request.insert(field.to_owned(), recipient);
+        Value::Object(request).to_string().into_bytes()
     }
 }
 

@@ -4,16 +4,14 @@
 use super::{one_line, title};
 use crate::webhook::message::{Message, Post, Urgency};
 use interlock_core::text::printable;
-use interlock_telemetry::http::Token;
 use serde_json::{Value, json};
 
 /// The summary is the title of an alert.
 const SUMMARY_MAX: usize = 1_000;
 
-pub(super) fn bodies(post: &Post, key: &Token) -> Vec<Value> {
+pub(super) fn bodies(post: &Post) -> Vec<Value> {
     let event = |action: &str, about: &str, payload: Value| {
         json!({
-            "routing_key": key.secret(),
             "event_action": action,
             "dedup_key": format!("interlock/{}/{about}", post.cluster),
             "client": "Interlock",

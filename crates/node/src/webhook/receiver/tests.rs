@@ -28,7 +28,8 @@ fn token() -> Token {
 }
 
 fn bodies(receiver: &Receiver, post: &Post) -> Vec<Value> {
-    receiver.bodies(post).iter().map(|body| serde_json::from_slice(body).unwrap()).collect()
+    let bodies = receiver.bodies(post).into_iter().map(|body| receiver.addressed(&body, Some(&token())));
+    bodies.map(|body| serde_json::from_slice(&body).unwrap()).collect()
 }
 
 #[test]
@@ -39,7 +40,7 @@ fn text_of_people_stays_text_in_slack_and_telegram() {
                 Interlock cluster 4f1e, guard node 2";
     assert_eq!((slack["text"].as_str(), &slack["mrkdwn"]), (Some(text), &false.into()));
 
-    let telegram = &bodies(&Receiver::Telegram(ChatId::Number(-1005), token()), &post)[0];
+    let telegram = &bodies(&Receiver::Telegram(ChatId::Number(-1005)), &post)[0];
     let text = "<b>Alarm: val</b>: &lt;!channel&gt; *now* &amp; &lt;b&gt;http://evil&lt;/b&gt; second line\n\
                 Interlock cluster 4f1e, guard node 2";
     assert_eq!((telegram["text"].as_str(), telegram["chat_id"].as_i64()), (Some(text), Some(-1005)));
@@ -50,7 +51,7 @@ fn text_of_people_stays_text_in_slack_and_telegram() {
 fn many_messages_fit_into_one_text_and_the_rest_is_counted() {
     let long = "ж".repeat(2_000);
     let post = Post { more: 3, ..post(vec![message("alarm", None, &long); 50]) };
-    for receiver in [Receiver::Slack, Receiver::Telegram(ChatId::Name("@ops".to_owned()), token())] {
+    for receiver in [Receiver::Slack, Receiver::Telegram(ChatId::Name("@ops".to_owned()))] {
         let body = &bodies(&receiver, &post)[0];
         let text = body["text"].as_str().unwrap();
         assert!(text.encode_utf16().count() <= 4_096, "{}", text.len());
@@ -61,7 +62,7 @@ fn many_messages_fit_into_one_text_and_the_rest_is_counted() {
 
 #[test]
 fn an_alert_of_pagerduty_is_resolved_by_what_ends_it_whoever_tells() {
-    let receiver = Receiver::PagerDuty(token());
+    let receiver = Receiver::PagerDuty;
     let began = post(vec![
         message("alarm", Some("no_candidate"), HOSTILE),
         message("key_frozen", None, "stolen"),
@@ -95,7 +96,7 @@ fn an_alert_of_pagerduty_is_resolved_by_what_ends_it_whoever_tells() {
 /// Bug: this alert was never resolved.
 #[test]
 fn an_alert_of_pagerduty_about_messages_left_out_ends_when_no_message_waits() {
-    let receiver = Receiver::PagerDuty(token());
+    let receiver = Receiver::PagerDuty;
     let began = bodies(&receiver, &Post { more: 3, ..post(Vec::new()) });
     let ended = bodies(&receiver, &Post { caught_up: true, ..post(Vec::new()) });
     assert_eq!((began.len(), ended.len()), (1, 1));
@@ -105,29 +106,29 @@ fn an_alert_of_pagerduty_about_messages_left_out_ends_when_no_message_waits() {
 
 #[test]
 fn a_refusal_is_explained_without_the_secret() {
-    let telegram = Receiver::Telegram(ChatId::Number(1), token());
+    let telegram = Receiver::Telegram(ChatId::Number(1));
     let flood = r#"{"ok":false,"description":"Too Many Requests","parameters":{"retry_after":35}}"#;
-    assert_eq!(telegram.reason(flood).as_deref(), Some("Too Many Requests"));
+    assert_eq!(telegram.reason(flood, Some(&token())).as_deref(), Some("Too Many Requests"));
     assert_eq!(telegram.retry_after(429, flood), Some(Duration::from_secs(35)));
-    let pagerduty = Receiver::PagerDuty(token());
+    let pagerduty = Receiver::PagerDuty;
     let wrong = r#"{"status":"invalid event","message":"Event object is invalid","errors":["no key"]}"#;
-    assert_eq!(pagerduty.reason(wrong).as_deref(), Some("Event object is invalid: no key"));
+    assert_eq!(pagerduty.reason(wrong, Some(&token())).as_deref(), Some("Event object is invalid: no key"));
     let repeated = format!("{{\"message\":\"unknown {}\"}}", token().secret());
-    assert_eq!(pagerduty.reason(&repeated), None);
-    assert_eq!(Receiver::Slack.reason("no_service").as_deref(), Some("no_service"));
-    assert_eq!(Receiver::Json.reason("anything"), None);
+    assert_eq!(pagerduty.reason(&repeated, Some(&token())), None);
+    assert_eq!(Receiver::Slack.reason("no_service", Some(&token())).as_deref(), Some("no_service"));
+    assert_eq!(Receiver::Json.reason("anything", Some(&token())), None);
 }
 
 /// Bug: after a Telegram group became a supergroup, every alarm was dropped.
 #[test]
 fn a_chat_that_has_moved_gets_what_waits() {
-    let mut receiver = Receiver::Telegram(ChatId::Number(-52_345_678), token());
-    let mut body = receiver.bodies(&post(vec![message("alarm", Some("no_candidate"), "x")])).remove(0);
+    let mut receiver = Receiver::Telegram(ChatId::Number(-52_345_678));
+    let body = receiver.bodies(&post(vec![message("alarm", Some("no_candidate"), "x")])).remove(0);
     let answer =
         r#"{"ok":false,"description":"Bad Request","parameters":{"migrate_to_chat_id":-1001234567890}}"#;
     assert!(receiver.update_chat(answer));
     assert!(!receiver.update_chat(answer), "it writes there already");
-    receiver.readdress(&mut body);
+    let body = receiver.addressed(&body, None);
     let body: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!(body["chat_id"], -1_001_234_567_890_i64);
     assert!(body["text"].as_str().unwrap().contains("Alarm: val"));
@@ -136,18 +137,18 @@ fn a_chat_that_has_moved_gets_what_waits() {
 
 #[test]
 fn pagerduty_is_left_alone_for_half_a_minute_after_too_many_events() {
-    let pause = |status| Receiver::PagerDuty(token()).retry_after(status, "{}");
+    let pause = |status| Receiver::PagerDuty.retry_after(status, "{}");
     assert_eq!((pause(429), pause(500)), (Some(Duration::from_secs(30)), None));
 }
 
 /// Bug: if the limit of the text cut a secret in two, its first part was logged.
 #[test]
 fn no_part_of_a_secret_is_in_the_reason_of_a_long_refusal() {
-    for receiver in [Receiver::PagerDuty(token()), Receiver::Telegram(ChatId::Number(1), token())] {
+    for receiver in [Receiver::PagerDuty, Receiver::Telegram(ChatId::Number(1))] {
         for before in [0, REASON_MAX - 31, REASON_MAX - 10] {
             let said = format!("{}{}", "x".repeat(before), token().secret());
             for answer in [json!({ "description": said }).to_string(), said] {
-                assert_eq!(receiver.reason(&answer), None, "{before}");
+                assert_eq!(receiver.reason(&answer, Some(&token())), None, "{before}");
             }
         }
     }
@@ -161,7 +162,7 @@ fn pagerduty_gets_each_message_once_as_its_own_request_and_alarms_first() {
     {
         let (post, mut queue) =
             (Post { more, caught_up, ..post(messages.clone()) }, super::super::queue::Queue::default());
-        for request in Receiver::PagerDuty(token()).queued_posts(&post, Instant::now()) {
+        for request in Receiver::PagerDuty.queued_posts(&post, Instant::now()) {
             queue.add(request);
         }
         let events = std::iter::from_fn(|| {
@@ -178,7 +179,7 @@ fn pagerduty_gets_each_message_once_as_its_own_request_and_alarms_first() {
 fn many_short_or_wide_messages_fit_into_a_text_of_telegram() {
     for text in [String::new(), "\u{1f6a8}".repeat(100)] {
         let post = post(vec![message("alarm", None, &text); 1_000]);
-        let body = &bodies(&Receiver::Telegram(ChatId::Number(1), token()), &post)[0];
+        let body = &bodies(&Receiver::Telegram(ChatId::Number(1)), &post)[0];
         let shown = body["text"].as_str().unwrap().replace("<b>", "").replace("</b>", "");
         assert!((3_000..=4_096).contains(&shown.encode_utf16().count()), "{shown}");
     }
