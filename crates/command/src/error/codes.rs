@@ -78,7 +78,7 @@ codes! {
     41 UNAVAILABLE Unavailable "nothing was changed; check that the guard nodes run and that the [[guard]] addresses are right, then retry";
     42 OUTCOME_UNKNOWN Unknown "the change may have happened; check with `interlock key show` or `interlock cluster status` before you retry";
     43 NO_SUCH_KEY Refused "run `interlock key list` to see the names";
-    44 NOT_PERMITTED Refused "use an operator certificate for changes, and an operator or viewer certificate to read";
+    44 NOT_PERMITTED Refused "use an operator certificate for changes, and an operator or viewer certificate to read; beyond the keys of a team, use one without a limit";
     45 ANSWER_UNREADABLE Failed "compare `interlock --version` here and on the guard nodes";
     46 NOT_POSSIBLE Refused "nothing was changed; fix the cause above, then retry";
     50 DEMO_FAILED Failed "retry on an idle machine; if it fails again, report the complete output";
@@ -143,6 +143,7 @@ codes! {
     216 NEW_SHARES_UNCONFIRMED Failed "fix the cause above, then run the same command again on all signers; do not rename or delete share files";
     230 VALIDATOR_KEYS_UNUSABLE Usage "nothing was changed; fix the first key named above, then retry";
     250 SOME_KEYS_REFUSED Refused "fix the cause of each refusal, then run the same command again; the other keys are done";
+    270 VALIDATOR_IN_SET Refused "if this is the wrong key, unfreeze it; otherwise leave the set first, export the key, or add --even-if-in-set";
 }
 
 #[cfg(test)]
