@@ -189,5 +189,5 @@ fn many_short_or_wide_messages_fit_into_a_text_of_telegram() {
 fn advice_reaches_a_chat_and_opens_no_alert() {
     let post = post(vec![Message { key: None, ..message("advice", Some("fork_unprepared"), "set it") }]);
     assert!(bodies(&Receiver::Slack, &post)[0]["text"].as_str().unwrap().starts_with("Advice: set it"));
-    assert_eq!(pagerduty::bodies(&post, &token())[0]["event_action"], "resolve");
+    assert_eq!(pagerduty::bodies(&post)[0]["event_action"], "resolve");
 }
