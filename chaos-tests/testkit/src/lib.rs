@@ -8,6 +8,7 @@
 pub mod cluster;
 pub mod collector;
 pub mod cometbft;
+pub mod container;
 pub mod ethereum;
 pub mod files;
 pub mod history;
