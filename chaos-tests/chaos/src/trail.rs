@@ -170,6 +170,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
         Action::CheckHistory => change("history checked"),
         Action::Report { claim: None, .. } => change("reported"),
         Action::SetShare { .. } => Item::Other { what: "share set".to_owned() },
+        Action::Announce { .. } => Item::Other { what: "work announced".to_owned() },
         Action::Witness { .. } => Item::Other { what: "witnessed".to_owned() },
         Action::SetAutomation { .. } | Action::SetMaintenance { .. } | Action::SetPrimary { .. } => {
             Item::Other { what: "automation set".to_owned() }

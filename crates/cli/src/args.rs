@@ -1,6 +1,7 @@
 //! The commands. The arguments of each command are in its own module.
 
 use crate::agent::AgentCommand;
+use crate::announce::AnnounceArgs;
 use crate::apply::ApplyArgs;
 use crate::audit::args::AuditCommand;
 use crate::automation::AutomationCommand;
@@ -79,6 +80,8 @@ pub(crate) enum Command {
     KeyFile(KeyFileCommand),
     /// Move the lease of a key to another signer, or all leases for maintenance
     Failover(FailoverArgs),
+    /// Announce planned work or a halt of a chain, so that it pages no one
+    Announce(AnnounceArgs),
     /// Pause and resume automatic failover
     #[command(subcommand)]
     Automation(AutomationCommand),

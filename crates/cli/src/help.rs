@@ -8,20 +8,21 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Try it", &["demo", "dev"]),
     ("Install", &["plan", "setup", "apply", "key-file", "pki", "config"]),
     ("See what happens", &["status", "doctor", "events", "audit", "explain"]),
-    ("Operate", &["key", "failover", "drill", "automation", "cluster"]),
+    ("Operate", &["key", "failover", "announce", "drill", "automation", "cluster"]),
     ("Recover", &["backup", "restore"]),
     ("Run a service", &["node", "signer", "web3signer", "agent"]),
     ("Test", &["chaos", "bench"]),
     ("For your shell", &["completions", "man"]),
 ];
 
-const TASKS: [(&[&str], &str); 7] = [
+const TASKS: [(&[&str], &str); 8] = [
     (&["maintenance", "drain"], "failover --all-from SIGNER --reason TEXT"),
     (&["replace"], "setup --dir new --like root@HOST --lost 3,NAME --machine NAME=HOST"),
     (&["uptime", "report"], "audit report --month 2026-12"),
     (&["freeze", "stop"], "key freeze KEY --reason TEXT"),
     (&["add", "add-chain"], "apply keys.toml --add KEY"),
     (&["renew", "certificates"], "pki renew --all --dir cluster/authority"),
+    (&["silence", "mute"], "announce KEY --for 1h --reason TEXT"),
     (&["health"], "status"),
 ];
 

@@ -4,6 +4,7 @@
 //! This crate must not contain rules, protocols or durable state.
 
 mod agent;
+mod announce;
 mod apply;
 mod args;
 mod audit;
@@ -96,6 +97,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Apply(args) => apply::run(&args).await,
         Command::KeyFile(command) => key_file::run(&command).await,
         Command::Failover(args) => failover::run(&args).await,
+        Command::Announce(args) => announce::run(&args).await,
         Command::Automation(command) => automation::run(&command).await,
         Command::Drill(args) => drill::run(&args).await,
         Command::Events(args) => events::run(&args).await,

@@ -5,13 +5,15 @@ use crate::failover::{FailoverArgs, epoch_of, holder_of};
 use crate::operator::{connect, require_none_refused, wrong_argument};
 use crate::output;
 use futures::{StreamExt as _, stream};
-use interlock_client::OperatorClient;
+use interlock_client::{OperatorClient, OperatorError};
 use interlock_proto::v1;
 use interlock_proto::v1::set_automation_request::{Change, Subject};
 use serde::Serialize;
 
 /// Each failover waits for the end of a height on its own chain, so they run side by side.
 const FAILOVERS_AT_ONCE: usize = 100;
+/// After this time, a signer in maintenance may have been forgotten.
+const ANNOUNCED_MS: u64 = 3_600_000;
 
 /// Programs rely on the JSON names.
 #[derive(Debug, Default, Serialize)]
@@ -43,6 +45,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         reason: args.reason.clone(),
     };
     client.set_automation(request).await?;
+    announce(&client, signer, args.allow.is_some()).await;
     if args.allow.is_some() {
         output::note(&format!("{signer} can get leases again"));
         return output::show(args.output, &MaintenanceView::default(), |_| String::new());
@@ -58,6 +61,24 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     let (moved, refused) = (view.moved.len(), view.held.len());
     output::show(args.output, &view, |_| format!("{moved} lease(s) moved; {signer} holds {refused}\n"))?;
     require_none_refused(refused, moved + refused)
+}
+
+/// The maintenance goes on without its announcement: older guard nodes and rules refuse it.
+async fn announce(client: &OperatorClient, signer: &str, is_over: bool) {
+    use v1::announce_request::{Change, Subject};
+    let request = v1::AnnounceRequest {
+        subject: Some(Subject::Signer(signer.to_owned())),
+        change: Some(if is_over { Change::End(v1::Nothing {}) } else { Change::DurationMs(ANNOUNCED_MS) }),
+        height: None,
+        reason: "maintenance".to_owned(),
+    };
+    match (client.announce(request).await, is_over) {
+        (Ok(_), false) => output::note(&format!("work on signer {signer} is announced for one hour")),
+        (Err(error), false) => output::note(&format!("this work is not announced, so it may page: {error}")),
+        // It has ended, or there was none.
+        (Ok(_) | Err(OperatorError::Invalid { .. }), true) => {}
+        (Err(error), true) => output::note(&format!("the announcement of this work may remain: {error}")),
+    }
 }
 
 async fn held_by(client: &OperatorClient, signer: &str) -> Result<Vec<v1::Key>, CliError> {

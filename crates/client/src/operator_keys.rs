@@ -81,6 +81,11 @@ impl OperatorClient {
         self.change(request, |mut rpc, request| async move { rpc.set_automation(request).await }).await
     }
 
+    /// Announces planned work, or ends an announcement.
+    pub async fn announce(&self, request: v1::AnnounceRequest) -> Result<Change, OperatorError> {
+        self.change(request, |mut rpc, request| async move { rpc.announce(request).await }).await
+    }
+
     /// Puts the next rule version in force, if every voter knows it. This is repeated only if nothing was committed:
     /// otherwise, a second attempt could raise the version again.
     pub async fn raise_rules(&self) -> Result<Rules, OperatorError> {

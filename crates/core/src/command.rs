@@ -1,11 +1,12 @@
 //! Commands: the only way to change the state. Each command names its cluster and key. It also carries what its sender
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
+use crate::announcement::{Announcement, Step};
 use crate::book::{
-    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS, RULES_WITH_MAINTENANCE,
-    RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
-    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS,
-    RULES_WITH_WITNESS,
+    RULES_OLDEST, RULES_WITH_ANNOUNCEMENTS, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS,
+    RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY, RULES_WITH_REMOVAL,
+    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS,
+    RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
 };
 use crate::generic::GenericClaim;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
@@ -14,6 +15,7 @@ use crate::key::{ChainIdentity, Policy, PublicKey};
 use crate::split::HeldShare;
 use crate::text::{KeyName, Reason, SignerId};
 use crate::witness::Witnessed;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
@@ -270,6 +272,16 @@ pub enum Action {
         #[n(2)]
         reason: Reason,
     },
+    /// Adds, begins or ends an announcement of planned work (R37).
+    #[n(23)]
+    Announce {
+        #[n(0)]
+        announcement: Box<Announcement>,
+        #[n(1)]
+        step: Step,
+        #[n(2)]
+        reason: Reason,
+    },
 }
 
 fn is_empty<T>(list: &&Vec<T>) -> bool {
@@ -313,6 +325,7 @@ impl Action {
             | Self::RaiseRules { .. }
             | Self::SetAutomation { .. }
             | Self::SetMaintenance { .. }
+            | Self::Announce { .. }
             | Self::Remove { .. }
             | Self::Report { .. }
             | Self::DiscardJump { .. }
@@ -330,6 +343,7 @@ impl Action {
             Self::Remove { .. } => RULES_WITH_REMOVAL,
             Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
             Self::SetPrimary { .. } => RULES_WITH_PRIMARY,
+            Self::Announce { .. } => RULES_WITH_ANNOUNCEMENTS,
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { clusters, .. } if !clusters.is_empty() => RULES_WITH_KEPT_REPORTS,
             Self::Report { claim: Some(Claim::Generic(GenericClaim { pending: Some(_), .. })), .. }

@@ -12,6 +12,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+pub mod announcement;
 pub mod audit;
 pub mod book;
 pub mod cometbft;

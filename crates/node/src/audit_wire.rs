@@ -1,5 +1,6 @@
 //! Converts audit records between the store and the API. No approval rule reads these.
 
+use interlock_core::announcement::Step;
 use interlock_core::events::{Event, Fact};
 use interlock_core::witness::{Run, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, LogPosition, Verdict};
@@ -138,6 +139,11 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
             format!("{} the maintenance of {signer} ({reason})", if *begins { "begin" } else { "end" })
         }
         Action::SetAutomation { paused: None, reason, .. } => format!("resume automatic failover ({reason})"),
+        Action::Announce { announcement, step, reason } => match step {
+            Step::Add => format!("announce {announcement} ({reason})"),
+            Step::Begin(_) => format!("begin the announced {announcement} ({reason})"),
+            Step::End => format!("end the announced {announcement} ({reason})"),
+        },
         Action::RaiseRules { rules, .. } => format!("raise rule version to {rules}"),
     };
     match verdict {

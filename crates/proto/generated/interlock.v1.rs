@@ -3299,6 +3299,9 @@ pub struct NodeStatusResponse {
     pub version: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "53")]
     pub rule_version: ::core::option::Option<u32>,
+    /// As this node has applied them.
+    #[prost(message, repeated, tag = "60")]
+    pub announcements: ::prost::alloc::vec::Vec<Announcement>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevocationList {
@@ -3580,6 +3583,60 @@ pub mod set_automation_request {
         #[prost(message, tag = "4")]
         Resume(super::Nothing),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AnnounceRequest {
+    /// Only for a key: the work begins 10 blocks before this height, and ends at most 50 after it. Absent: it begins now.
+    #[prost(uint64, optional, tag = "6")]
+    pub height: ::core::option::Option<u64>,
+    /// At most 160 bytes.
+    #[prost(string, tag = "7")]
+    pub reason: ::prost::alloc::string::String,
+    /// Required.
+    #[prost(oneof = "announce_request::Subject", tags = "1, 2, 3")]
+    pub subject: ::core::option::Option<announce_request::Subject>,
+    /// Required.
+    #[prost(oneof = "announce_request::Change", tags = "4, 5")]
+    pub change: ::core::option::Option<announce_request::Change>,
+}
+/// Nested message and enum types in `AnnounceRequest`.
+pub mod announce_request {
+    /// Required.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Subject {
+        #[prost(bytes, tag = "1")]
+        KeyId(::prost::alloc::vec::Vec<u8>),
+        #[prost(string, tag = "2")]
+        Signer(::prost::alloc::string::String),
+        /// All keys and signers.
+        #[prost(message, tag = "3")]
+        All(super::Nothing),
+    }
+    /// Required.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Change {
+        /// At most 7 days. It replaces the subject's announcement with the same reason.
+        #[prost(uint64, tag = "4")]
+        DurationMs(u64),
+        /// Ends the subject's announcement with this reason. An empty reason ends all of the subject.
+        #[prost(message, tag = "5")]
+        End(super::Nothing),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Announcement {
+    /// Such as "key val", "signer alpha" or "all keys".
+    #[prost(string, tag = "1")]
+    pub about: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub duration_ms: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub height: ::core::option::Option<u64>,
+    /// In ms since 1970. Absent: it waits for its height.
+    #[prost(uint64, optional, tag = "5")]
+    pub until_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RaiseRulesRequest {}
@@ -4574,6 +4631,28 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SetAutomation"));
             self.inner.unary(req, path, codec).await
         }
+        /// Announces planned work, so that it pages no operator, or ends an announcement. Needs rule version 9.
+        pub async fn announce(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AnnounceRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/Announce",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "Announce"));
+            self.inner.unary(req, path, codec).await
+        }
         /// The whole record at one linearizable point, as a file for `interlock backup`.
         pub async fn save_backup(
             &mut self,
@@ -4830,6 +4909,11 @@ pub mod operator_server {
         async fn set_automation(
             &self,
             request: tonic::Request<super::SetAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
+        /// Announces planned work, so that it pages no operator, or ends an announcement. Needs rule version 9.
+        async fn announce(
+            &self,
+            request: tonic::Request<super::AnnounceRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
         /// Server streaming response type for the SaveBackup method.
         type SaveBackupStream: tonic::codegen::tokio_stream::Stream<
@@ -6218,6 +6302,49 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetAutomationSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/Announce" => {
+                    #[allow(non_camel_case_types)]
+                    struct AnnounceSvc<T: Operator>(pub Arc<T>);
+                    impl<T: Operator> tonic::server::UnaryService<super::AnnounceRequest>
+                    for AnnounceSvc<T> {
+                        type Response = super::ChangeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AnnounceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::announce(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AnnounceSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -2,6 +2,7 @@
 //!
 //! It sees what the guard cluster sees. `interlock doctor` checks the files and processes of a machine.
 
+use crate::announce::AnnouncementView;
 use crate::audit::time_of;
 use crate::cluster::status::keys::KeyStatus;
 use crate::cluster::status::problems::{self, Problem, age};
@@ -65,6 +66,8 @@ struct StatusView {
     approvals_from_ms: Option<u64>,
     /// The signers that get no lease.
     in_maintenance: Vec<String>,
+    /// Null: no leader answered.
+    announcements: Option<Vec<AnnouncementView>>,
     problems: Vec<Problem>,
     /// It changes neither `well` nor the exit code.
     advice: Vec<Problem>,
@@ -150,6 +153,7 @@ impl StatusView {
                 .collect(),
             signer,
         });
+        let leader = cluster.nodes.iter().find(|node| node.reachable && Some(node.id) == cluster.leader);
         Self {
             well: problems.is_empty(),
             cluster_id: cluster.cluster_id.clone(),
@@ -169,6 +173,7 @@ impl StatusView {
             events_from_ms: cluster.nodes.iter().filter_map(|node| node.events_from_ms).min(),
             approvals_from_ms: cluster.nodes.iter().filter_map(|node| node.approvals_from_ms).min(),
             in_maintenance: cluster.automation.iter().flat_map(|it| it.in_maintenance.clone()).collect(),
+            announcements: leader.map(|node| node.announcements.clone()),
             problems,
             advice: problems::advice(cluster),
             summary: cluster.summary(),
@@ -242,6 +247,7 @@ fn render(view: &StatusView) -> String {
     for signer in &view.in_maintenance {
         text += &format!("signer {signer} is in maintenance, until `interlock failover --allow {signer}`\n");
     }
+    text.extend(view.announcements.iter().flatten().map(AnnouncementView::line));
     if let Some(SignerView { signer, connected, holds }) = &view.signer {
         let state = match (connected, holds.as_slice()) {
             (false, _) => "not connected".to_owned(),

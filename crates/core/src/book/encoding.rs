@@ -6,6 +6,7 @@ use super::legacy::Evidence;
 use super::quarantine::Facts;
 use super::removal::Removed;
 use super::restored::Continued;
+use crate::announcement::Announcements;
 use crate::ids::{ClusterId, KeyId};
 use crate::names::Records;
 use crate::text::KeyName;
@@ -38,6 +39,9 @@ struct EncodedBook<'a> {
     evidence: Option<Cow<'a, Evidence>>,
     #[n(8)]
     facts: Option<Cow<'a, Facts>>,
+    /// Absent while there are none.
+    #[n(9)]
+    announcements: Option<Cow<'a, Announcements>>,
 }
 
 impl<C> Encode<C> for Book {
@@ -52,6 +56,7 @@ impl<C> Encode<C> for Book {
             continued: self.continued,
             evidence: self.evidence.as_ref().map(Cow::Borrowed),
             facts: self.facts.as_ref().map(Cow::Borrowed),
+            announcements: (!self.announcements.is_empty()).then_some(Cow::Borrowed(&self.announcements)),
         };
         encoded.encode(e, context)
     }
@@ -59,8 +64,18 @@ impl<C> Encode<C> for Book {
 
 impl<'b, C> Decode<'b, C> for Book {
     fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, DecodeError> {
-        let EncodedBook { cluster, rules, keys, names, automation, removed, continued, evidence, facts } =
-            EncodedBook::decode(d, context)?;
+        let EncodedBook {
+            cluster,
+            rules,
+            keys,
+            names,
+            automation,
+            removed,
+            continued,
+            evidence,
+            facts,
+            announcements,
+        } = EncodedBook::decode(d, context)?;
         if names.len() != keys.len() || keys.iter().any(|(key, record)| names.get(&record.name) != Some(key))
         {
             return Err(DecodeError::message("names and keys differ"));
@@ -69,7 +84,9 @@ impl<'b, C> Decode<'b, C> for Book {
         let removed = removed.unwrap_or_default().into_owned();
         let evidence = evidence.map(Cow::into_owned);
         let facts = facts.map(Cow::into_owned);
-        let mut book = Self { settings, removed, continued, evidence, facts, ..Self::new(cluster) };
+        let announcements = announcements.unwrap_or_default().into_owned();
+        let mut book =
+            Self { settings, removed, continued, evidence, facts, announcements, ..Self::new(cluster) };
         keys.into_owned().into_iter().for_each(|(key, record)| book.insert(key, *record));
         Ok(book)
     }

@@ -13,6 +13,7 @@ mod removal;
 mod restored;
 mod testnet;
 
+use crate::announcement::Announcements;
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId, LogPosition};
@@ -53,7 +54,8 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump;
 ///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain;
 ///   a record says whether its witnesses freeze the key by default; log entries have stamps for the event trail.
-/// - 9: a restored cluster keeps reports and statements apart, and one rule ends each quarantine.
+/// - 9: a restored cluster keeps reports and statements apart, and one rule ends each quarantine; planned work is
+///   announced.
 pub const RULES_NEWEST: u32 = 9;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -97,6 +99,7 @@ pub const RULES_WITH_EVENTS: u32 = 8;
 const RULES_WITH_FACTS: u32 = 9;
 /// A key can have a primary.
 pub const RULES_WITH_PRIMARY: u32 = 9;
+pub(crate) const RULES_WITH_ANNOUNCEMENTS: u32 = 9;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -115,6 +118,7 @@ pub struct Book {
     evidence: Option<legacy::Evidence>,
     /// `None` unless this cluster was restored under rule version 9 or later.
     facts: Option<quarantine::Facts>,
+    announcements: Announcements,
     /// Only saves memory.
     pool: Pool,
 }
@@ -132,7 +136,18 @@ impl Book {
     pub fn new(cluster: ClusterId) -> Self {
         let (keys, names, pool) = (Records::new(), Names::default(), Pool::default());
         let (settings, removed) = (Settings::new(), removal::Removed::new());
-        Self { cluster, settings, keys, names, removed, continued: None, evidence: None, facts: None, pool }
+        Self {
+            cluster,
+            settings,
+            keys,
+            names,
+            removed,
+            continued: None,
+            evidence: None,
+            facts: None,
+            announcements: Announcements::default(),
+            pool,
+        }
     }
 
     pub fn cluster(&self) -> ClusterId {
@@ -147,6 +162,10 @@ impl Book {
     /// The settings that apply to all keys.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub fn announcements(&self) -> &Announcements {
+        &self.announcements
     }
 
     pub fn key(&self, key: KeyId) -> Option<&KeyRecord> {
@@ -251,34 +270,41 @@ impl Book {
                 self.check_cluster(command)?;
                 self.settings.set_maintenance(*expected_version, signer, *begins)
             }
+            Action::Announce { announcement, step, reason: _ } => {
+                self.check_cluster(command)?;
+                self.settings.check_rules(RULES_WITH_ANNOUNCEMENTS)?;
+                Ok(self.announcements.apply(announcement, *step))
+            }
             Action::Approve { holder, epoch, intent } => {
                 let (cluster, rules) = (self.cluster, self.rules());
                 let record = self.record(command)?;
                 let context = LeaseContext { cluster, key: command.key, epoch: *epoch, at, rules };
                 approve(record, context, holder, intent).map(Verdict::Approved)
             }
-            action => {
-                let (cluster, settings) = (self.cluster, self.settings.clone());
-                let record = self.record(command)?.clone();
-                let mut next = record.clone();
-                let context =
-                    |epoch| LeaseContext { cluster, key: command.key, epoch, at, rules: settings.rules() };
-                let verdict = change(&mut next, action, context, &settings)?;
-                if let Some(facts) = &mut self.facts {
-                    facts.follow(command.key, &record, &mut next);
-                }
-                next.is_starting |= next.state != record.state && settings.rules() >= RULES_WITH_WITNESS;
-                invariant::check(&record, &next).map_err(|invariant| Denial::Broken { invariant })?;
-                if let Some(evidence) = &mut self.evidence
-                    && let Err(denial) = evidence.change(command.key, action, &record, &next)
-                {
-                    return evidence.store_lift(command, denial, &record, &settings);
-                }
-                *self.record(command)? = next;
-                self.share(command.key);
-                Ok(verdict)
-            }
+            _ => self.change_record(at, command),
         }
+    }
+
+    fn change_record(&mut self, at: LogPosition, command: &Command) -> Result<Verdict, Denial> {
+        let action = &command.action;
+        let (cluster, settings) = (self.cluster, self.settings.clone());
+        let record = self.record(command)?.clone();
+        let mut next = record.clone();
+        let context = |epoch| LeaseContext { cluster, key: command.key, epoch, at, rules: settings.rules() };
+        let verdict = change(&mut next, action, context, &settings)?;
+        if let Some(facts) = &mut self.facts {
+            facts.follow(command.key, &record, &mut next);
+        }
+        next.is_starting |= next.state != record.state && settings.rules() >= RULES_WITH_WITNESS;
+        invariant::check(&record, &next).map_err(|invariant| Denial::Broken { invariant })?;
+        if let Some(evidence) = &mut self.evidence
+            && let Err(denial) = evidence.change(command.key, action, &record, &next)
+        {
+            return evidence.store_lift(command, denial, &record, &settings);
+        }
+        *self.record(command)? = next;
+        self.share(command.key);
+        Ok(verdict)
     }
 
     /// The record of the command's key. Refuses an unknown key first, then a command for another cluster.
@@ -414,6 +440,7 @@ fn change(
         | Action::Approve { .. }
         | Action::Remove { .. }
         | Action::SetMaintenance { .. }
+        | Action::Announce { .. }
         | Action::DiscardJump { .. }
         | Action::CheckHistory
         | Action::Report { .. } => unreachable!("decided before"),

@@ -38,7 +38,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 64] = [
+pub(crate) const METHODS: [Method; 65] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -73,6 +73,7 @@ pub(crate) const METHODS: [Method; 64] = [
     method("/interlock.v1.Membership/WatchMembers", CLIENT, Kind::Stream),
     method("/interlock.v1.Operator/AddKey", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/AddKeys", CHANGE, Kind::Large),
+    method("/interlock.v1.Operator/Announce", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/AuditPage", READ, Kind::Large),
     method("/interlock.v1.Operator/AuditTail", READ, Kind::Large),
     method("/interlock.v1.Operator/DiscardJumps", CHANGE, Kind::Large),

@@ -18,7 +18,7 @@ use crate::raft::{
 use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
-use crate::service::{PeerService, Shared, describe, raise_once, raise_to};
+use crate::service::{PeerService, Shared, describe, follow_announcements, raise_once, raise_to};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
@@ -210,6 +210,7 @@ fn start_observers(
     let recorder = Recorder { health: Arc::clone(health), proposer: shared.proposer.clone() };
     tasks.spawn(until(stopping.clone(), recorder.run()));
     tasks.spawn(until(stopping.clone(), Arc::clone(&shared.keeper).run(config.storage.events_retain_days)));
+    tasks.spawn(until(stopping.clone(), follow_announcements(Arc::clone(shared))));
     if let Some(target) = config.raise_rules_to {
         tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), target)));
     } else if let Some(target) = first_rules {

@@ -1,6 +1,7 @@
 //! The services for signers, operators and other guard nodes. Each handler parses the request, checks the caller,
 //! proposes or reads, and converts the answer. No rule is decided here.
 
+mod announce;
 mod answer;
 mod approve_batch;
 mod audit;
@@ -46,6 +47,7 @@ mod operator_tests;
 #[cfg(test)]
 mod peer_tests;
 
+pub(crate) use announce::{announcements_to_wire, follow_announcements};
 pub(crate) use guard::GuardService;
 pub(crate) use membership::MembershipService;
 pub(crate) use operator::OperatorService;

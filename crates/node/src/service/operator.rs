@@ -372,6 +372,11 @@ impl Operator for OperatorService {
         self.change(request).await
     }
 
+    async fn announce(&self, request: Request<v1::AnnounceRequest>) -> Reply<v1::ChangeResponse> {
+        let who = caller(&request, CHANGE)?;
+        super::announce::announce(&self.shared, &who, request.get_ref()).await.map(Response::new)
+    }
+
     async fn raise_rules(&self, request: Request<v1::RaiseRulesRequest>) -> Reply<v1::RaiseRulesResponse> {
         let who = caller(&request, CHANGE)?;
         super::rules::raise(&self.shared, &who).await.map(Response::new)

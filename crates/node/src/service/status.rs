@@ -53,6 +53,7 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
         }),
         region: shared.region.clone(),
         automation: Some(shared.automation()),
+        announcements: shared.state.read(|applied| super::announcements_to_wire(applied.state.book())),
         admitted: Some(shared.peers.admission.check().is_ok()),
         certificates: certificates.expiries.iter().map(certificate).collect(),
         certificate_problem: certificates.problem.unwrap_or_default(),

@@ -9,13 +9,13 @@ use crate::admission::AdmissionCounts;
 use crate::health::Health;
 use crate::membership::reachable;
 use crate::metrics::Metrics;
-use crate::service::Shared;
+use crate::service::{Shared, announcements_to_wire};
 use crate::tls;
 use interlock_health::{Kind as ProblemKind, Subject, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page, show_process};
 use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
@@ -49,6 +49,7 @@ impl Scraped {
         self.certificates(&mut page);
         self.admission_control(&mut page);
         self.webhook(&mut page);
+        self.announcements(&mut page);
         show_process(&mut page);
         let started_at = unix_seconds(self.started_at);
         let help = "When the process started, in seconds since 1970.";
@@ -221,6 +222,21 @@ impl Scraped {
         let help = "Posts with alarms that failed and wait, or were lost in the last hour.";
         let (undelivered, _) = posts.alarms.read(Instant::now());
         page.single("interlock_webhook_alarms_undelivered", Kind::Gauge, help, undelivered);
+    }
+
+    fn announcements(&self, page: &mut Page) {
+        let mut ends = BTreeMap::new();
+        for announcement in self.shared.state.read(|applied| announcements_to_wire(applied.state.book())) {
+            let Some(until_ms) = announcement.until_ms else { continue };
+            let latest = ends.entry(announcement.about).or_default();
+            *latest = until_ms.max(*latest);
+        }
+
+        let help = "When announced work that has begun is over, in seconds since 1970.";
+        page.family("interlock_announced_until_seconds", Kind::Gauge, help);
+        for (about, until_ms) in &ends {
+            page.sample(&[("about", about)], until_ms / 1_000);
+        }
     }
 
     fn certificates(&self, page: &mut Page) {

@@ -51,6 +51,7 @@ const MATRIX: &str = "
     interlock.v1.Membership/WatchMembers                             sovb
     interlock.v1.Operator/AddKey                                     o
     interlock.v1.Operator/AddKeys                                    o
+    interlock.v1.Operator/Announce                                   o
     interlock.v1.Operator/AuditPage                                  ov
     interlock.v1.Operator/AuditTail                                  ov
     interlock.v1.Operator/DiscardJumps                               o

@@ -177,6 +177,9 @@ fn change(action: &Action) -> Option<Change> {
             reason,
             Some(signer.to_string()),
         ),
+        Action::Announce { announcement, step, reason } => {
+            signed(step.label(), reason, Some(announcement.to_string()))
+        }
         Action::RaiseRules { rules, .. } => unsigned("rules-raised", Some(format!("rule version {rules}"))),
         Action::Witness { seen: Witnessed::ForeignVote { position, .. }, .. } => {
             unsigned("copy-seen", Some(position.to_string()))

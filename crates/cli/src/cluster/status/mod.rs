@@ -4,6 +4,7 @@ pub(crate) mod keys;
 pub(crate) mod problems;
 mod revocations;
 
+use crate::announce::AnnouncementView;
 use crate::automation;
 use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, connect};
@@ -96,6 +97,8 @@ pub(crate) struct NodeView {
     is_outside: bool,
     #[serde(skip)]
     health: Option<v1::Health>,
+    #[serde(skip)]
+    pub(crate) announcements: Vec<AnnouncementView>,
 }
 
 #[derive(Debug, Serialize)]
@@ -341,6 +344,11 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
         version: answer.and_then(|answer| answer.version.clone()),
         events_from_ms: answer.and_then(|answer| answer.audit.as_ref()?.events_from_ms),
         approvals_from_ms: answer.and_then(|answer| answer.audit.as_ref()?.first_at_ms),
+        announcements: answer
+            .iter()
+            .flat_map(|answer| &answer.announcements)
+            .map(AnnouncementView::of)
+            .collect(),
         rule_version: answer.and_then(|answer| answer.rule_version),
         region: answer.and_then(|answer| non_empty(&answer.region)),
         certificates: answer.iter().flat_map(|answer| &answer.certificates).map(read_certificate).collect(),
