@@ -20,11 +20,16 @@ use minicbor::{Decode, Encode};
 pub const REASON_PREFIX: &str = "witness: ";
 /// Approvals that are remembered for one key: about 60 heights.
 pub const APPROVALS_KEPT: usize = 128;
+/// A witness reads the newest block first. It goes back by less than this.
+const OUT_OF_ORDER_MAX: u64 = 2_000;
 
 /// What the commit of one height has of a key. If witnesses disagree, the greatest value counts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Outcome {
+    /// Outside the set, and the chain did not say whether in jail. So it is unknown whether a vote was owed.
+    #[n(6)]
+    Unexplained,
     #[n(0)]
     NotInSet,
     /// Outside the set as a punishment. Only the event trail has this outcome.
@@ -47,7 +52,7 @@ impl Outcome {
     /// The name in APIs and metrics.
     pub fn label(self) -> &'static str {
         match self {
-            Self::NotInSet => "not_in_set",
+            Self::NotInSet | Self::Unexplained => "not_in_set",
             Self::Jailed => "jailed",
             Self::Missed => "missed",
             Self::NotIncluded => "not_included",
@@ -100,6 +105,13 @@ impl Block {
     /// Which of two reports about one height counts. A later time means that the chain was rolled back.
     pub fn replaces(&self, known: &Self) -> bool {
         (self.unix_seconds, self.outcome) > (known.unix_seconds, known.outcome)
+    }
+
+    /// Whether it belongs before a block that arrived earlier. False heights, and those that were rolled back, keep the
+    /// order of their arrival. So new blocks push them out.
+    pub fn precedes(&self, known: &Self) -> bool {
+        (1..=OUT_OF_ORDER_MAX).contains(&known.height.saturating_sub(self.height))
+            && self.unix_seconds <= known.unix_seconds
     }
 }
 

@@ -3,12 +3,13 @@
 use crate::expiry::rough_time;
 use crate::key::KeyFacts;
 use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::uptime::{Losses, seconds_for};
 use interlock_core::text::word;
 use interlock_core::witness::{Block, Outcome, Standing};
 
 /// Votes are missing if the newest block lacks one, and at least half of this many newest blocks.
 const RECENT_BLOCKS: usize = 10;
-/// A small loss begins with this many separate gaps in the newest 100 blocks, and lasts while there are that many.
+/// A small loss begins with this many separate gaps for each 100 blocks, and lasts while there are that many.
 const GAPS_TO_BEGIN: usize = 5;
 const GAPS_TO_LAST: usize = 2;
 
@@ -32,6 +33,10 @@ pub struct WatchedNode {
     pub votes_error: Option<String>,
     /// It names the key as its own, but does not listen for the signer.
     pub has_key_file: bool,
+    /// It is no validator node of this signer.
+    pub is_far: bool,
+    /// By its validator set, the chain cannot make a block without the key. `None`: unknown.
+    pub is_essential: Option<bool>,
 }
 
 /// What a witness does if a copy of the key signs. Among several witnesses, the greatest counts.
@@ -58,6 +63,8 @@ impl CopyResponse {
 pub struct ChainFacts {
     /// The newest blocks, by rising height. A height that is absent is unknown.
     pub blocks: Vec<Block>,
+    /// See [`Losses::of_fast_chain`]. `None`: `blocks` decide.
+    pub losses: Option<Losses>,
     /// `None`: unknown.
     pub standing: Option<Standing>,
     /// A recent signature that the cluster did not allow.
@@ -87,11 +94,7 @@ impl ChainFacts {
     pub fn distance_to_jail(&self) -> Option<(u64, Option<u64>)> {
         let downtime = self.downtime.filter(|_| self.standing == Some(Standing::InSet))?;
         let left = downtime.allowed.saturating_sub(downtime.missed);
-        let seconds = self.blocks.first().zip(self.blocks.last()).and_then(|(first, last)| {
-            left.saturating_mul(last.unix_seconds.abs_diff(first.unix_seconds))
-                .checked_div(last.height - first.height)
-        });
-        Some((left, seconds))
+        Some((left, seconds_for(left, &self.blocks)))
     }
 
     fn misses_blocks(&self) -> bool {
@@ -117,7 +120,7 @@ fn assess_downtime(chain: &ChainFacts, key: &Subject) -> Option<Problem> {
 }
 
 fn assess_small_loss(chain: &ChainFacts, key: &Subject, had_it: bool) -> Option<Problem> {
-    let gaps = chain.blocks.windows(2).filter(|pair| !is_missing(&&pair[0]) && is_missing(&&pair[1])).count();
+    let gaps = chain.losses.unwrap_or_else(|| Losses::of(&chain.blocks)).in_100_blocks();
     let lasts = gaps >= if had_it { GAPS_TO_LAST } else { GAPS_TO_BEGIN };
     lasts.then(|| Problem::warning(Kind::LosingBlocks, key, "it keeps missing single blocks"))
 }

@@ -730,6 +730,12 @@ pub struct WatchedNode {
     /// The signer of the witness. Only the leader sets it.
     #[prost(string, tag = "7")]
     pub signer: ::prost::alloc::string::String,
+    /// It is no validator node of that signer.
+    #[prost(bool, tag = "8")]
+    pub is_far: bool,
+    /// By its validator set, the chain cannot make a block without the key. Absent: unknown.
+    #[prost(bool, optional, tag = "9")]
+    pub is_essential: ::core::option::Option<bool>,
 }
 /// From the slashing module of the Cosmos SDK.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1552,6 +1558,23 @@ pub struct ChainReport {
     /// Absent: unknown, or the chain jails no validator.
     #[prost(message, optional, tag = "13")]
     pub downtime: ::core::option::Option<Downtime>,
+    /// The old heights that the caller can read. Absent: none.
+    #[prost(message, optional, tag = "14")]
+    pub readable: ::core::option::Option<Heights>,
+    /// Blocks for the `gaps` of an earlier answer, at most 1000. If they are lost, later answers have their gap again.
+    #[prost(message, repeated, tag = "15")]
+    pub gap_blocks: ::prost::alloc::vec::Vec<SeenBlock>,
+    /// With STANDING_NOT_IN_SET: no node says why. A known jail then lasts.
+    #[prost(bool, tag = "16")]
+    pub standing_unexplained: bool,
+}
+/// From `start` to just before `end`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Heights {
+    #[prost(uint64, tag = "1")]
+    pub start: u64,
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
 }
 /// A vote with a signature of the key. The caller has verified it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1590,6 +1613,9 @@ pub struct SeenBlock {
     pub unix_seconds: i64,
     #[prost(enumeration = "BlockOutcome", tag = "3")]
     pub outcome: i32,
+    /// The reason for BLOCK_OUTCOME_NOT_IN_SET. Absent: the standing of the report decides.
+    #[prost(enumeration = "Standing", optional, tag = "4")]
+    pub standing: ::core::option::Option<i32>,
 }
 /// Ethereum keys that a beacon node calls live in one epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1605,7 +1631,7 @@ pub struct LiveReport {
     #[prost(bool, tag = "4")]
     pub freeze: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WitnessResponse {
     /// The keys of this request that something else signs with.
     #[prost(bytes = "vec", repeated, tag = "1")]
@@ -1615,6 +1641,9 @@ pub struct WitnessResponse {
     pub active: bool,
     #[prost(bool, tag = "3")]
     pub starting: bool,
+    /// The `readable` heights that the event trail lacks, in rising order. At most 64; none before rule version 9.
+    #[prost(message, repeated, tag = "4")]
+    pub gaps: ::prost::alloc::vec::Vec<Heights>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

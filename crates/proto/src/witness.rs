@@ -29,11 +29,12 @@ const STANDINGS: [(Standing, v1::Standing); 4] = [
 
 /// `None`: only a later release knows its outcome.
 pub fn block_from_wire(wire: &v1::SeenBlock) -> Option<Block> {
-    Some(Block {
-        height: wire.height,
-        unix_seconds: wire.unix_seconds,
-        outcome: from_wire(&OUTCOMES, wire.outcome)?,
-    })
+    let outcome = match (from_wire(&OUTCOMES, wire.outcome)?, wire.standing.map(standing_from_wire)) {
+        (Outcome::NotInSet, Some(Some(Standing::Jailed | Standing::Tombstoned))) => Outcome::Jailed,
+        (Outcome::NotInSet, Some(None)) => Outcome::Unexplained,
+        (outcome, _) => outcome,
+    };
+    Some(Block { height: wire.height, unix_seconds: wire.unix_seconds, outcome })
 }
 
 pub fn standing_from_wire(wire: i32) -> Option<Standing> {
@@ -49,12 +50,34 @@ pub fn watched_node_from_wire(signer: &str, wire: &v1::WatchedNode) -> WatchedNo
         error: wire.error.as_deref().map(one_line),
         votes_error: wire.votes_error.as_deref().map(one_line),
         has_key_file: wire.has_key_file,
+        is_far: wire.is_far,
+        is_essential: wire.is_essential,
     }
 }
 
 pub fn watched_node_to_wire(node: &WatchedNode) -> v1::WatchedNode {
-    let WatchedNode { signer, name, height, has_live_votes, error, votes_error, has_key_file } = node.clone();
-    v1::WatchedNode { signer, name, height, live_votes: has_live_votes, error, votes_error, has_key_file }
+    let WatchedNode {
+        signer,
+        name,
+        height,
+        has_live_votes,
+        error,
+        votes_error,
+        has_key_file,
+        is_far,
+        is_essential,
+    } = node.clone();
+    v1::WatchedNode {
+        signer,
+        name,
+        height,
+        live_votes: has_live_votes,
+        error,
+        votes_error,
+        has_key_file,
+        is_far,
+        is_essential,
+    }
 }
 
 pub fn content_to_wire(content: Content) -> v1::VoteContent {

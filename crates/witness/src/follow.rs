@@ -1,10 +1,12 @@
-//! Follows one node: its status every second, each commit, and its votes. No part waits for another.
+//! Follows one node: its status every second, each commit, its votes, and old commits. No part waits for another.
 
-use crate::notes::{NodeHead, Notes};
+use crate::commits::CommitReader;
+use crate::notes::{LOOK_BACK, NodeHead, Notes};
 use crate::rpc::{CometNode, check_block_age, height_at, status_of};
+use crate::slashing::{Application, QueryError};
 use crate::stream::{connect, read_socket};
-use crate::wire::{CommitAnswer, JsonVote};
-use crate::{CatchUpTurns, Node, Subject, credentials, slashing};
+use crate::wire::JsonVote;
+use crate::{CatchUpTurns, Node, Subject, credentials};
 use interlock_proto::WITNESSED_MAX;
 use interlock_proto::v1::{Downtime, Standing};
 use std::collections::BTreeMap;
@@ -20,15 +22,14 @@ const LIMITED_STATUS_EVERY: Duration = Duration::from_secs(5);
 const LIMITS_EVERY: Duration = Duration::from_secs(600);
 const LIMITS_AGAIN: Duration = Duration::from_secs(10);
 const COUNTER_EVERY: Duration = Duration::from_secs(30);
-const STANDING_EVERY: Duration = Duration::from_secs(5);
 const REDIAL_MAX: Duration = Duration::from_secs(30);
 /// The least time between two dials. So a connection that has lasted is replaced at once.
 const REDIAL: Duration = Duration::from_secs(5);
-/// At the start, this many blocks are read again. The last process may not have recorded them.
-const LOOK_BACK: u64 = 100;
 /// Most commits that are read after one status, the newest first.
 const COMMITS_AT_ONCE: usize = 16;
-/// After this many errors, a height stays unknown.
+/// The same for the gaps of the event trail.
+const GAP_COMMITS_AT_ONCE: usize = 32;
+/// After this many errors, a height is left as a gap.
 const ATTEMPTS: u8 = 3;
 
 struct Follower {
@@ -49,16 +50,13 @@ struct Progress {
     open: BTreeMap<u64, u8>,
     /// It lasts until the next status, so the number of turns limits the commits in a second.
     turn: Option<OwnedSemaphorePermit>,
-    /// The hash of a validator set, and whether the key is in it.
-    membership: Option<(String, bool)>,
     limits: Option<Downtime>,
-    outside: Option<Standing>,
     /// A block was missed after the counter was read.
     has_missed: bool,
     /// When each query is due.
+    power_at: Option<Instant>,
     limits_at: Option<Instant>,
     counter_at: Option<Instant>,
-    outside_at: Option<Instant>,
 }
 
 pub(crate) async fn run(
@@ -79,6 +77,7 @@ pub(crate) async fn run(
     tokio::join!(
         follower.follow_status(&heads),
         follower.follow_commits(heads.subscribe(), &turns),
+        follower.fill_gaps(heads.subscribe(), &turns),
         follower.follow_votes(heads.subscribe())
     );
 }
@@ -173,19 +172,19 @@ impl Follower {
 
     async fn follow_commits(&self, mut heads: watch::Receiver<Option<NodeHead>>, turns: &CatchUpTurns) {
         let mut progress = Progress::default();
+        let mut reader = CommitReader::new(&self.node, &self.subject);
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
             let due = progress.begin_round(head, turns);
             let Some(head) = head else { continue };
             if self.notes.borrow().is_looking() {
-                let power = self.node.voting_power(None, self.subject.address).await.ok();
-                let is_essential = power.map(|(own, all)| own > 0 && own.saturating_mul(3) >= all);
-                self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
+                self.read_power(&mut progress).await;
             }
             let most = if self.node.was_limited(LIMIT_LASTS) { 5 * COMMITS_AT_ONCE } else { COMMITS_AT_ONCE };
             for _ in 0..due.min(most) {
                 let Some((height, errors)) = progress.open.pop_last() else { break };
-                let read = self.read_commit(height, height + 1 == head.height, &mut progress).await;
+                let read =
+                    self.read_commit(&mut reader, height, height + 1 == head.height, &mut progress).await;
                 if read.is_err() {
                     let errors = errors + u8::from(!self.node.was_limited(Duration::ZERO));
                     progress.open.extend((errors < ATTEMPTS).then_some((height, errors)));
@@ -195,57 +194,81 @@ impl Follower {
             if let Err(problem) = self.read_downtime(&mut progress).await {
                 tracing::debug!(key = %self.subject.name, "cannot read the distance to jail: {problem}");
             }
+            if is_due(&mut progress.power_at, LIMITS_AGAIN) {
+                self.read_power(&mut progress).await;
+            }
         }
+    }
+
+    async fn read_power(&self, progress: &mut Progress) {
+        let power = self.node.voting_power(None, self.subject.address).await.ok();
+        if power.is_some() {
+            progress.power_at = Some(Instant::now() + LIMITS_EVERY);
+        }
+        let is_essential = power.map(|(own, all)| own > 0 && own.saturating_mul(3) >= all);
+        self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
     }
 
     /// Only the newest commit says something about the present.
-    async fn read_commit(&self, height: u64, is_newest: bool, progress: &mut Progress) -> Result<(), ()> {
-        let standing = match self.note_commit(height, progress).await {
-            Ok(false) if is_newest => Ok(self.standing_outside(progress).await),
-            Ok(true) if is_newest => {
-                (progress.outside, progress.outside_at) = (None, None);
-                Ok(Standing::InSet)
-            }
-            noted => noted.map(|_| Standing::InSet),
-        };
-        let read = standing.as_ref().map(drop).map_err(drop);
+    async fn read_commit(
+        &self,
+        reader: &mut CommitReader<'_>,
+        height: u64,
+        is_newest: bool,
+        progress: &mut Progress,
+    ) -> Result<(), String> {
+        let read = reader.read(height, is_newest).await;
         if is_newest {
-            self.notes.send_modify(|notes| notes.nodes[self.index].standing = standing);
+            let standing = read.as_ref().map(|(_, standing)| *standing).map_err(String::clone);
+            self.notes.send_modify(|notes| notes.set_standing(self.index, standing));
         }
-        read
-    }
 
-    /// A failed query ends no jail.
-    async fn standing_outside(&self, progress: &mut Progress) -> Standing {
-        if is_due(&mut progress.outside_at, STANDING_EVERY) {
-            progress.outside =
-                slashing::standing(&self.node, &self.subject.address).await.ok().or(progress.outside);
-        }
-        progress.outside.unwrap_or(Standing::NotInSet)
-    }
-
-    /// Returns whether the key is in the validator set of this height.
-    async fn note_commit(&self, height: u64, progress: &mut Progress) -> Result<bool, String> {
-        let answer: CommitAnswer = self.node.result(&format!("/commit?height={height}")).await?;
-        let commit = answer.check(&self.subject, height)?;
-        // A commit does not name the validators without a vote.
-        let is_in_set = match &progress.membership {
-            _ if commit.vote.is_some() => true,
-            Some((hash, is_in_set)) if *hash == commit.validators_hash => *is_in_set,
-            _ => self.node.voting_power(Some(height), self.subject.address).await?.0 > 0,
-        };
-        progress.membership = Some((commit.validators_hash.clone(), is_in_set));
-        progress.has_missed |= is_in_set && commit.vote.is_none();
+        let (commit, standing) = read?;
+        progress.has_missed |= standing == Standing::InSet && commit.vote.is_none();
         let is_new = Some(height) >= progress.first;
-        self.notes.send_modify(|notes| notes.add_commit(self.index, height, commit, is_in_set, is_new));
-        Ok(is_in_set)
+        self.notes.send_modify(|notes| notes.add_commit(self.index, height, commit, standing, is_new));
+        Ok(())
+    }
+
+    /// Without a turn, or near a rate limit, it reads one commit after each status.
+    async fn fill_gaps(&self, mut heads: watch::Receiver<Option<NodeHead>>, turns: &CatchUpTurns) {
+        let mut reader = CommitReader::new(&self.node, &self.subject);
+        let mut turn = None;
+        while heads.changed().await.is_ok() {
+            drop(turn.take());
+            for _ in 0..GAP_COMMITS_AT_ONCE {
+                let Some(heights) = self.note_quietly(|notes| notes.next_gap(self.index)) else { break };
+                let read = reader.read(heights.start, false).await.ok();
+                let has_failed = read.is_none();
+                self.note_quietly(|notes| notes.add_gap_commit(self.index, heights, read));
+                if has_failed || self.node.was_limited(LIMIT_LASTS) {
+                    break;
+                }
+
+                turn = turn.or_else(|| turns.try_take());
+                if turn.is_none() {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// It wakes no task.
+    fn note_quietly<T: Default>(&self, change: impl FnOnce(&mut Notes) -> T) -> T {
+        let mut result = T::default();
+        self.notes.send_if_modified(|notes| {
+            result = change(notes);
+            false
+        });
+        result
     }
 
     /// A query holds a lock in the node. So the counter is read at once only after a missed block.
-    async fn read_downtime(&self, progress: &mut Progress) -> Result<(), String> {
+    async fn read_downtime(&self, progress: &mut Progress) -> Result<(), QueryError> {
+        let application = Application { node: &self.node, height: None };
         if is_due(&mut progress.limits_at, LIMITS_EVERY) {
-            let limits = slashing::limits(&self.node).await;
-            // An application that is starting answers like one that has no limits.
+            let limits = application.limits().await;
+            // An application that is starting can answer like one that has no limits.
             if !matches!(limits, Ok(Some(_))) {
                 progress.limits_at = Some(Instant::now() + LIMITS_AGAIN);
             }
@@ -255,14 +278,18 @@ impl Follower {
             || progress.has_missed;
         let downtime = match progress.limits {
             Some(_) if !is_wanted => return Ok(()),
-            Some(limits) => slashing::missed(&self.node, &self.subject.address)
-                .await?
-                .map(|missed| Downtime { missed, ..limits }),
-            None => None,
+            Some(limits) => {
+                let missed = application.missed(&self.subject.address).await;
+                missed.map(|missed| Some(Downtime { missed: missed?, ..limits }))
+            }
+            None => Ok(None),
         };
-        progress.has_missed = false;
-        self.notes.send_modify(|notes| notes.nodes[self.index].downtime = downtime);
-        Ok(())
+
+        // An old counter would promise blocks that the key may have missed since.
+        self.notes
+            .send_modify(|notes| notes.nodes[self.index].downtime = *downtime.as_ref().unwrap_or(&None));
+        progress.has_missed &= downtime.is_err();
+        downtime.map(drop)
     }
 }
 
@@ -291,8 +318,8 @@ impl Progress {
         if self.turn.is_some() { self.open.len() } else { without_turn }
     }
 
-    /// The commit of the newest height is not final yet. Heights far from the head are given up, so a false height in
-    /// one status does no lasting harm.
+    /// The commit of the newest height is not final yet. Heights far from the head are left as a gap, so a false height
+    /// in one status does no lasting harm.
     fn extend(&mut self, head: NodeHead) {
         self.first.get_or_insert(head.height);
         let oldest = head.height.saturating_sub(WITNESSED_MAX as u64).max(head.earliest).max(1);
@@ -305,3 +332,7 @@ impl Progress {
 #[cfg(test)]
 #[path = "follow_tests.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "outage_tests.rs"]
+mod outage_tests;

@@ -5,7 +5,8 @@ use super::*;
 use crate::testing::{ADDRESS, commit_json, subject, vote_json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_proto::v1::{BlockOutcome, ChainReport};
+use interlock_proto::block_from_wire;
+use interlock_proto::v1::{BlockOutcome, ChainReport, Heights, WitnessResponse};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -42,7 +43,6 @@ async fn node(answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> Node {
 fn chain(network: &str, path: &str) -> Option<Value> {
     let validator =
         |address: &str| json!({"validators": [{"address": address, "voting_power": "1"}], "total": "2"});
-    let stored = |bytes: &[u8]| json!({"response": {"value": BASE64.encode(bytes)}});
     let sync_info = json!({"latest_block_height": "6", "earliest_block_height": "3", "catching_up": false});
     let mut other_set = commit_json(5, None);
     other_set["signed_header"]["header"]["validators_hash"] = json!("BB");
@@ -159,7 +159,7 @@ async fn a_node_with_all_bad_habits_loses_no_block_and_each_habit_shows() {
     assert_eq!((report.height, &report.blind, &report.nodes[1].votes_error), (60, &None, &None));
 }
 
-fn head_at(height: u64) -> NodeHead {
+pub(super) fn head_at(height: u64) -> NodeHead {
     NodeHead {
         height,
         earliest: 1,
@@ -231,4 +231,94 @@ async fn an_application_that_was_not_ready_is_soon_asked_again_for_its_limits() 
     });
     let report = report_when(vec![starting.await], |report| report.downtime.is_some()).await;
     assert_eq!(report.downtime.unwrap().missed, 9);
+}
+
+fn stored(bytes: &[u8]) -> Value {
+    json!({"response": {"code": 0, "value": BASE64.encode(bytes)}})
+}
+
+async fn standing_at(node: Node, unix_seconds: i64) -> Result<Standing, String> {
+    let node = CometNode::at(&node.address).unwrap();
+    Application { node: &node, height: None }.standing(&subject().address, unix_seconds).await
+}
+
+#[tokio::test]
+async fn no_error_of_any_query_frees_a_jailed_validator() {
+    let errors = [
+        None,
+        Some(json!({"code": -32602, "message": "Invalid params"})),
+        Some(json!({"response": {"code": 26, "codespace": "sdk"}})),
+        Some(json!({"response": {"code": 1, "codespace": "undefined"}})),
+        Some(json!({"response": {"code": 0, "log": "version does not exist", "value": null}})),
+        Some(json!({"response": {"value": "?"}})),
+        Some(stored(&[0xff])),
+    ];
+    for error in errors {
+        for query in ["0x01", "0x22", "0x21"] {
+            let answer = error.clone();
+            let node =
+                node(move |path| if path.contains(query) { answer.clone() } else { chain("c-1", path) });
+            let standing = standing_at(node.await, 0).await;
+            assert!(
+                matches!(standing, Ok(Standing::Unspecified) | Err(_)),
+                "{query} {error:?}: {standing:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_query_that_sei_refuses_is_posted() {
+    let sei = node(|path| Some(if path == "/" { stored(&[0x28, 1]) } else { json!({"code": -32602}) }));
+    assert_eq!(standing_at(sei.await, 0).await, Ok(Standing::Tombstoned));
+}
+
+#[tokio::test]
+async fn without_the_store_staking_an_old_jail_is_no_jail() {
+    for (is_initia, unix_seconds, expected) in [
+        (true, 60, Standing::NotInSet),
+        (false, 60, Standing::Jailed),
+        (false, 1 << 30, Standing::Unspecified),
+    ] {
+        let node = node(move |path| {
+            Some(match path.replace(&ADDRESS.to_lowercase(), "+").split_once("/store/")?.1 {
+                "slashing/key%22&data=0x0114+" => stored(&[0x22, 2, 0x08, 1]),
+                "mstaking/key%22&data=0x22+" if is_initia => stored(&[7]),
+                "mstaking/key%22&data=0x2107" => stored(&[0x18, 0]),
+                _ => json!({"response": {"code": 4, "codespace": "store"}}),
+            })
+        });
+        assert_eq!(standing_at(node.await, unix_seconds).await, Ok(expected));
+    }
+}
+
+/// Only the state of height 3 shows the jail.
+#[tokio::test]
+async fn a_gap_is_read_with_the_standing_of_its_time_and_gives_no_vote() {
+    let later = node(|path| match path {
+        "/status" => serde_json::from_str(&chain("c-1", path)?.to_string().replace("\"6\"", "\"900\"")).ok(),
+        "/commit?height=899" => Some(commit_json(899, None)),
+        _ if path.contains("/store/") => chain("c-1", path.strip_suffix("&height=3")?),
+        _ => chain("c-1", path),
+    });
+    let notes = watch::Sender::new(Notes::new(1, 0));
+    let _followers = crate::watch(subject(), vec![later.await], &notes, &CatchUpTurns::default());
+    let answer = WitnessResponse { gaps: vec![Heights { start: 1, end: 6 }], ..Default::default() };
+
+    let deadline = Instant::now() + Duration::from_secs(90);
+    let mut outcomes = BTreeMap::new();
+    let mut report = ChainReport::default();
+    while outcomes.len() < 3 || !report.standing_unexplained {
+        assert!(Instant::now() < deadline, "{outcomes:?}");
+        sleep(Duration::from_millis(10)).await;
+        notes.send_modify(|notes| {
+            report = notes.report(false);
+            notes.answered(&report, Some(&answer));
+        });
+        assert_eq!(report.votes, []);
+        outcomes.extend(
+            report.gap_blocks.iter().filter_map(block_from_wire).map(|it| (it.height, it.outcome.label())),
+        );
+    }
+    assert_eq!(outcomes, [(3, "signed"), (4, "missed"), (5, "jailed")].into());
 }

@@ -5,11 +5,13 @@
 //! chain ID. Each node is read separately, so one node cannot hide what another one shows.
 //!
 //! `follow` and `stream` read nodes, and `wire` parses what they read. `notes` is the pure memory between them and the
-//! reports.
+//! reports. `gaps` says which old blocks to read after an outage.
 
 pub mod address;
+mod commits;
 mod credentials;
 mod follow;
+mod gaps;
 mod notes;
 pub mod rpc;
 mod slashing;
@@ -49,6 +51,8 @@ pub struct Node {
     /// For people. The address can have a secret.
     pub name: String,
     pub address: String,
+    /// It is no validator node of this signer.
+    pub is_far: bool,
     /// It is not asked for live votes.
     pub only_commits: bool,
     pub credentials_file: Option<PathBuf>,
@@ -81,7 +85,10 @@ pub fn watch(
 ) -> JoinSet<()> {
     let subject = Arc::new(subject);
     notes.send_modify(|notes| {
-        notes.nodes.iter_mut().zip(&nodes).for_each(|(known, node)| known.name.clone_from(&node.name))
+        for (known, node) in notes.nodes.iter_mut().zip(&nodes) {
+            known.name.clone_from(&node.name);
+            known.is_far = node.is_far;
+        }
     });
     let follower = |(index, node)| follow::run(subject.clone(), notes.clone(), index, node, turns.clone());
     nodes.into_iter().enumerate().map(follower).collect()

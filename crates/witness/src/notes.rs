@@ -1,13 +1,17 @@
 //! What the nodes of one key have shown, until the guard cluster knows it. It is pure, with time as data.
 
+use crate::gaps::GapCursor;
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
 use interlock_proto::v1::{self, BlockOutcome, Standing};
 use interlock_proto::{WITNESSED_MAX, content_to_wire, position_to_wire};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// At the start, this many blocks are read again. Older ones are read only if the event trail lacks them.
+pub(crate) const LOOK_BACK: u64 = 100;
 /// Own signatures that are remembered: about 120 heights.
 const OWN_KEPT: usize = 256;
 const VOTES_KEPT: usize = 64;
@@ -39,9 +43,12 @@ pub(crate) struct NodeHead {
 #[derive(Debug, Clone)]
 pub(crate) struct NodeNotes {
     pub(crate) name: String,
+    pub(crate) is_far: bool,
     pub(crate) head: Result<NodeHead, String>,
     /// From its newest commit.
     pub(crate) standing: Result<Standing, String>,
+    /// It does not say why the validator is outside the set.
+    is_unexplained: bool,
     /// The chain cannot make a block without the key. `None`: unknown.
     pub(crate) is_essential: Option<bool>,
     /// Whether it sends live votes. `None`: it was not asked for them.
@@ -51,6 +58,7 @@ pub(crate) struct NodeNotes {
     is_behind: bool,
     /// Since when nothing listens for the signer at this validator node.
     closed_since: Option<Instant>,
+    cursor: GapCursor,
 }
 
 /// The best that a node has shown about a height.
@@ -79,6 +87,9 @@ pub struct Notes {
     /// Votes that may be of another signer, each with whether the guard cluster has got it.
     votes: VecDeque<(Verified, bool)>,
     blocks: BTreeMap<u64, KnownBlock>,
+    /// The heights that the guard cluster asks for, and the blocks for the next report.
+    gaps: Vec<v1::Heights>,
+    gap_blocks: Vec<v1::SeenBlock>,
     /// The newest height that a validator node has asked to sign.
     pub asked_height: u64,
     wait_blocks: usize,
@@ -98,6 +109,7 @@ impl Notes {
         let head = Err("it has not answered yet".to_owned());
         let node = NodeNotes {
             name: String::new(),
+            is_far: false,
             head,
             standing: Ok(Standing::Unspecified),
             is_essential: None,
@@ -105,6 +117,8 @@ impl Notes {
             downtime: None,
             is_behind: false,
             closed_since: None,
+            is_unexplained: false,
+            cursor: GapCursor::default(),
         };
         Self {
             nodes: vec![node; nodes],
@@ -112,6 +126,8 @@ impl Notes {
             own: BTreeMap::new(),
             votes: VecDeque::new(),
             blocks: BTreeMap::new(),
+            gaps: Vec::new(),
+            gap_blocks: Vec::new(),
             wait_blocks,
             signed_height: 0,
             quiet: BTreeSet::new(),
@@ -140,6 +156,13 @@ impl Notes {
         let height = head.as_ref().map(|head| head.height).ok();
         self.nodes[node].head = head;
         self.nodes[node].is_behind = height.is_some_and(|height| self.is_old(height));
+    }
+
+    /// Takes the result of [`crate::commits::CommitReader::read`] for the newest height.
+    pub(crate) fn set_standing(&mut self, node: usize, standing: Result<Standing, String>) {
+        let node = &mut self.nodes[node];
+        node.is_unexplained = standing == Ok(Standing::Unspecified);
+        node.standing = if node.is_unexplained { Ok(Standing::NotInSet) } else { standing };
     }
 
     /// Notes whether the last dial of a validator node found its port closed.
@@ -171,32 +194,62 @@ impl Notes {
         }
     }
 
+    fn block(&self, height: u64, commit: &SeenCommit, standing: Standing) -> v1::SeenBlock {
+        let is_own_precommit = |at: &Position| at.height == height && at.step == Step::Precommit;
+        let outcome = match commit.vote {
+            Some(_) => BlockOutcome::Signed,
+            None if standing != Standing::InSet => BlockOutcome::NotInSet,
+            None if self.own.keys().any(is_own_precommit) => BlockOutcome::NotIncluded,
+            None => BlockOutcome::Missed,
+        };
+        let standing = (outcome == BlockOutcome::NotInSet).then_some(standing.into());
+        v1::SeenBlock { height, unix_seconds: commit.unix_seconds, outcome: outcome.into(), standing }
+    }
+
+    /// A node gets only what no node before it has. That spares the nodes of others, which come last.
+    pub(crate) fn next_gap(&mut self, node: usize) -> Option<Range<u64>> {
+        if self.gap_blocks.len() >= WITNESSED_MAX {
+            return None;
+        }
+        let readable = self.nodes[node].readable()?;
+        let before = self.nodes[..node].iter().filter(|other| !other.cursor.has_skipped);
+        let end =
+            before.filter_map(NodeNotes::readable).fold(readable.end, |end, other| end.min(other.start));
+        self.nodes[node].cursor.next(&self.gaps, readable.start..end)
+    }
+
+    /// `read` is of the first height. Its vote is too old to be judged, and must not push out a new one.
+    pub(crate) fn add_gap_commit(
+        &mut self,
+        node: usize,
+        heights: Range<u64>,
+        read: Option<(SeenCommit, Standing)>,
+    ) {
+        let Some((commit, standing)) = read else { return self.nodes[node].cursor.fail(heights) };
+        self.nodes[node].cursor.advance(heights.start);
+        self.gap_blocks.push(self.block(heights.start, &commit, standing));
+        self.gap_blocks.truncate(WITNESSED_MAX);
+    }
+
     pub(crate) fn add_commit(
         &mut self,
         node: usize,
         height: u64,
         commit: SeenCommit,
-        is_in_set: bool,
+        standing: Standing,
         is_new: bool,
     ) {
-        let is_own_precommit = |at: &Position| at.height == height && at.step == Step::Precommit;
-        let outcome = match commit.vote {
-            Some(_) => BlockOutcome::Signed,
-            None if !is_in_set => BlockOutcome::NotInSet,
-            None if self.own.keys().any(is_own_precommit) => BlockOutcome::NotIncluded,
-            None => BlockOutcome::Missed,
-        };
+        let block = self.block(height, &commit, standing);
         commit.vote.into_iter().for_each(|vote| self.add_vote(vote));
-        let could_show_copy = is_new && is_in_set && !self.is_old(height);
+        let could_show_copy = is_new && standing == Standing::InSet && !self.is_old(height);
         if could_show_copy && height > self.signed_height && self.quiet.len() < self.wait_blocks {
             self.quiet.insert(height);
         }
-        let block = v1::SeenBlock { height, unix_seconds: commit.unix_seconds, outcome: outcome.into() };
         let known = self.blocks.entry(height).or_insert(KnownBlock { block, node, is_recorded: false });
         // Only the node that has shown a block can say that it was rolled back. So no other one can hide it.
         if known.node == node && block.unix_seconds > known.block.unix_seconds {
             *known = KnownBlock { block, node, is_recorded: false };
-        } else if block.outcome > known.block.outcome {
+        } else if (block.outcome, block.standing) > (known.block.outcome, known.block.standing) {
             let unix_seconds = block.unix_seconds.max(known.block.unix_seconds);
             *known = KnownBlock { block: v1::SeenBlock { unix_seconds, ..block }, node, is_recorded: false };
         }
@@ -230,7 +283,14 @@ impl Notes {
         let blocks: Vec<_> =
             self.blocks.values().filter(|known| !known.is_recorded).map(|known| known.block).collect();
         let readable = self.nodes.iter().filter(|node| node.present().is_ok());
+        let is_explained =
+            self.nodes.iter().any(|node| !node.is_unexplained && node.present().ok() == newest);
+        let old_heights = self.nodes.iter().filter_map(NodeNotes::readable);
+        let old_heights = old_heights.reduce(|one, other| one.start.min(other.start)..one.end.max(other.end));
         v1::ChainReport {
+            readable: old_heights.map(|Range { start, end }| v1::Heights { start, end }),
+            gap_blocks: std::mem::take(&mut self.gap_blocks),
+            standing_unexplained: standing == Standing::NotInSet && !is_explained,
             votes,
             record: record || blocks.len() >= BLOCKS_DUE,
             blocks,
@@ -249,6 +309,7 @@ impl Notes {
 
     /// `None`: the report may not have arrived.
     pub fn answered(&mut self, report: &v1::ChainReport, answer: Option<&v1::WitnessResponse>) {
+        self.gaps = answer.map(|answer| answer.gaps.clone()).unwrap_or_default();
         let Some(answer) = answer else {
             return self.votes.iter_mut().for_each(|(_, is_sent)| *is_sent = false);
         };
@@ -318,6 +379,7 @@ impl Notes {
 pub fn is_routine(report: &v1::ChainReport, last: &v1::ChainReport) -> bool {
     let news = |report: &v1::ChainReport| {
         let mut news = v1::ChainReport { height: 0, record: false, votes: Vec::new(), ..report.clone() };
+        news.readable = None;
         news.blocks.retain(|block| block.outcome() != BlockOutcome::Signed);
         news.nodes.iter_mut().for_each(|node| node.height = None);
         news
@@ -336,6 +398,12 @@ impl NodeNotes {
         }
     }
 
+    /// The old heights that it has, by its status.
+    fn readable(&self) -> Option<Range<u64>> {
+        let (height, _) = self.present().ok()?;
+        Some(self.head.as_ref().ok()?.earliest..height.saturating_sub(LOOK_BACK))
+    }
+
     fn describe(&self) -> v1::WatchedNode {
         let head = self.head.as_ref().ok();
         v1::WatchedNode {
@@ -347,6 +415,8 @@ impl NodeNotes {
             has_key_file: head
                 .zip(self.closed_since)
                 .is_some_and(|(head, since)| head.names_key && head.asked_at >= since + CLOSED_MIN),
+            is_far: self.is_far,
+            is_essential: self.is_essential,
             signer: String::new(),
         }
     }

@@ -8,6 +8,10 @@ fn commit(height: u64, is_signed: bool) -> SeenCommit {
     check(commit_json(number, is_signed.then(|| vote_json("c-1", number, true))), height).unwrap()
 }
 
+fn standing(is_in_set: bool) -> Standing {
+    if is_in_set { Standing::InSet } else { Standing::NotInSet }
+}
+
 fn vote(height: u64) -> Verified {
     Verified { in_commit: false, ..commit(height, true).vote.unwrap() }
 }
@@ -47,24 +51,24 @@ fn a_key_begins_after_new_blocks_without_its_signature_and_waits_again_after_a_f
     for (height, is_signed, is_new) in
         [(8, false, false), (9, false, false), (10, false, true), (11, true, true), (12, false, true)]
     {
-        notes.add_commit(0, height, commit(height, is_signed), true, is_new);
+        notes.add_commit(0, height, commit(height, is_signed), Standing::InSet, is_new);
         assert!(waits(&notes), "{height}");
     }
     notes.add_vote(vote(14));
     for height in [13, 14, 15, 15] {
-        notes.add_commit(0, height, commit(height, false), true, true);
+        notes.add_commit(0, height, commit(height, false), Standing::InSet, true);
         assert!(
             waits(&notes) && notes.report(false).waiting.is_some(),
             "{height}: a node had a vote at height 14"
         );
     }
-    notes.add_commit(0, 16, commit(16, false), true, true);
+    notes.add_commit(0, 16, commit(16, false), Standing::InSet, true);
     assert_eq!(notes.start(), Start::Now);
     notes.begin();
     notes.add_vote(vote(17));
     answer(&mut notes, true, true);
     assert_eq!(notes.start(), Start::Now, "its own vote, and an answer from before its approval");
-    (18..21).for_each(|height| notes.add_commit(0, height, commit(height, false), true, true));
+    (18..21).for_each(|height| notes.add_commit(0, height, commit(height, false), Standing::InSet, true));
     answer(&mut notes, false, true);
     answer(&mut notes, true, true);
     assert!(waits(&notes));
@@ -115,14 +119,14 @@ fn blocks_stay_until_they_are_recorded_and_the_greatest_outcome_counts() {
     for (height, is_signed, is_in_set) in
         [(1, false, false), (2, false, true), (3, false, true), (4, true, true), (4, false, true)]
     {
-        notes.add_commit(0, height, commit(height, is_signed), is_in_set, true);
+        notes.add_commit(0, height, commit(height, is_signed), standing(is_in_set), true);
     }
     let outcomes =
         |report: &v1::ChainReport| report.blocks.iter().map(v1::SeenBlock::outcome).collect::<Vec<_>>();
     answer(&mut notes, true, false);
     let recorded = notes.report(true);
     assert_eq!(outcomes(&recorded), [NotInSet, Missed, NotIncluded, Signed]);
-    notes.add_commit(0, 2, commit(2, true), true, true);
+    notes.add_commit(0, 2, commit(2, true), Standing::InSet, true);
     notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
     assert_eq!(outcomes(&notes.report(false)), [Signed]);
 }
@@ -142,7 +146,8 @@ fn only_a_block_that_could_show_a_copy_is_quiet() {
     for (is_in_set, asked_height, begins) in [(true, 13, true), (false, 13, false), (true, 500, false)] {
         let mut notes = waiting();
         notes.asked_height = asked_height;
-        (10..13).for_each(|height| notes.add_commit(0, height, commit(height, false), is_in_set, true));
+        (10..13)
+            .for_each(|height| notes.add_commit(0, height, commit(height, false), standing(is_in_set), true));
         assert_eq!(notes.start() == Start::Now, begins, "{is_in_set} {asked_height}");
     }
     let mut notes = waiting();
@@ -154,11 +159,17 @@ fn only_a_block_that_could_show_a_copy_is_quiet() {
 #[test]
 fn only_the_node_that_showed_a_block_can_roll_it_back() {
     let mut notes = Notes::new(2, 0);
-    notes.add_commit(0, 5, commit(5, true), true, true);
+    notes.add_commit(0, 5, commit(5, true), Standing::InSet, true);
     let recorded = notes.report(true);
     notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
     for (node, reported) in [(1, 0), (0, 1)] {
-        notes.add_commit(node, 5, SeenCommit { unix_seconds: 900, ..commit(5, false) }, true, true);
+        notes.add_commit(
+            node,
+            5,
+            SeenCommit { unix_seconds: 900, ..commit(5, false) },
+            Standing::InSet,
+            true,
+        );
         assert_eq!(notes.report(false).blocks.len(), reported);
     }
 }
@@ -189,14 +200,14 @@ fn only_blocks_with_our_own_vote_are_routine() {
         let mut notes = waiting();
         let last = notes.report(false);
         notes.add_own(vote(11).position, vote(11).content);
-        notes.add_commit(0, 11, commit(11, true), true, true);
+        notes.add_commit(0, 11, commit(11, true), Standing::InSet, true);
         change(&mut notes);
         is_routine(&notes.report(record), &last)
     };
     assert!(after(|_| (), false));
     assert!(!after(|_| (), true));
-    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, false), true, true), false));
-    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, true), true, true), false));
+    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, false), Standing::InSet, true), false));
+    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, true), Standing::InSet, true), false));
     assert!(!after(|notes| notes.add_vote(vote(12)), false));
     assert!(!after(|notes| notes.set_head(0, Err("gone".to_owned())), false));
     assert!(!after(|notes| notes.nodes[0].standing = Ok(Standing::Jailed), false));

@@ -10,7 +10,7 @@
 use crate::address::target_of;
 use crate::credentials::Headers;
 use interlock_host::Mutex;
-use interlock_http::header::{ACCEPT, HeaderValue};
+use interlock_http::header::{ACCEPT, CONTENT_TYPE, HeaderValue};
 use interlock_http::{Client, Request, Settings, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -80,7 +80,7 @@ impl CometNode {
     }
 
     /// Waits for the end of a pause, and adds the credentials.
-    pub(crate) async fn request(&self, path: &str) -> Request {
+    pub(crate) async fn request(&self, request: Request) -> Request {
         let paused_until = || self.paused_until.lock().filter(|until| Instant::now() < *until);
         while let Some(until) = paused_until() {
             sleep_until(until).await;
@@ -89,7 +89,7 @@ impl CometNode {
             .lock()
             .iter()
             .cloned()
-            .fold(Request::get(path), |request, (name, value)| request.header(name, value))
+            .fold(request, |request, (name, value)| request.header(name, value))
     }
 
     /// The head of its chain. A node that is catching up or stands still gives an error.
@@ -156,8 +156,33 @@ impl CometNode {
         Err(format!("it has more than {PAGES_MAX} pages of validators"))
     }
 
+    /// The response of the application. Without a height, it is about the present state.
+    pub(crate) async fn abci_query(
+        &self,
+        path: &str,
+        data: &[u8],
+        height: Option<u64>,
+    ) -> Result<Value, String> {
+        let data = hex::encode(data);
+        let mut query = format!("/abci_query?path=%22{path}%22");
+        if !data.is_empty() {
+            query += &format!("&data=0x{data}");
+        }
+        query.extend(height.map(|height| format!("&height={height}")));
+        if let Some(response) = self.get(&query).await?.pointer("/result/response") {
+            return Ok(response.clone());
+        }
+
+        // Sei refuses `0x` in a GET, with status 200. The POST comes second, because some proxies allow none.
+        let params = json!({"path": path, "data": data, "height": height.unwrap_or(0).to_string()});
+        let call = json!({"jsonrpc": "2.0", "id": 0, "method": "abci_query", "params": params});
+        let request = Request::post("", call.to_string())
+            .header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        field(&parse(self.body(request).await?.as_ref())?, "/result/response").cloned()
+    }
+
     pub(crate) async fn get(&self, path: &str) -> Result<Value, String> {
-        parse(self.body(path).await?.as_ref()).map(with_result)
+        parse(self.body(Request::get(path)).await?.as_ref()).map(with_result)
     }
 
     /// Parses only the fields that `T` has.
@@ -166,13 +191,14 @@ impl CometNode {
         struct Frame<T> {
             result: Option<T>,
         }
-        let body = self.body(path).await?;
+        let body = self.body(Request::get(path)).await?;
         let frame: Frame<T> = parse(body.as_ref())?;
         frame.result.map_or_else(|| parse(body.as_ref()), Ok)
     }
 
-    async fn body(&self, path: &str) -> Result<impl AsRef<[u8]>, String> {
-        let request = self.request(path).await.header(ACCEPT, HeaderValue::from_static("application/json"));
+    async fn body(&self, request: Request) -> Result<impl AsRef<[u8]>, String> {
+        let request =
+            self.request(request).await.header(ACCEPT, HeaderValue::from_static("application/json"));
         let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
         match answer.status {
             StatusCode::OK => {}

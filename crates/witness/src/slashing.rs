@@ -1,15 +1,21 @@
 //! Asks a Cosmos SDK chain how near a validator is to its jail, and why it has left the set.
 //!
-//! Source: `x/slashing/types/keys.go`, `x/slashing/keeper/infractions.go` and `x/staking/types/keys.go`.
+//! Source: `x/slashing/types/keys.go`, `x/slashing/keeper/infractions.go` and `x/staking/types/keys.go`; for
+//! Initia, `x/mstaking/keeper/keeper.go`.
 
 use crate::rpc::CometNode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_proto::v1::{Downtime, Standing};
 use prost::Message;
+use serde::Deserialize;
 
 /// The SDK writes a fraction as a whole number of these parts.
 const ONE: u128 = 1_000_000_000_000_000_000;
+/// The stores that can have the validators. Initia has the second one.
+const STAKING_STORES: [&str; 2] = ["staking", "mstaking"];
+/// A consumer chain does not learn of an unjail. So an older jail says nothing about the present.
+const CONSUMER_JAIL_SECONDS: i64 = 7 * 86_400;
 
 #[derive(Message)]
 struct SigningInfo {
@@ -47,60 +53,113 @@ struct Params {
     min_signed: String,
 }
 
-/// The window and its allowance, without the counter. `None`: this is another application, or it never jails.
-pub(crate) async fn limits(node: &CometNode) -> Result<Option<Downtime>, String> {
-    let params = decode::<ParamsAnswer>(query(node, "/cosmos.slashing.v1beta1.Query/Params", &[]).await?);
-    Ok(params.and_then(|answer| {
-        let Params { window, min_signed } = answer.params?;
-        let exact = min_signed.parse::<u128>().ok()?.checked_mul(window.into())?;
-        // A half is rounded to the even number.
-        let needed = exact / ONE + u128::from(exact % ONE + exact / ONE % 2 > ONE / 2);
-        let allowed = window.checked_sub(needed.try_into().ok()?)?;
-        (needed > 0).then_some(Downtime { window, allowed, missed: 0 })
-    }))
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Response {
+    code: u32,
+    codespace: String,
+    log: String,
+    value: Option<String>,
 }
 
-pub(crate) async fn missed(node: &CometNode, address: &[u8]) -> Result<Option<u64>, String> {
-    Ok(signing_info(node, address).await?.map(|info| info.missed))
+#[derive(Debug, derive_more::Display)]
+pub(crate) enum QueryError {
+    /// The query did not reach the application.
+    Node(String),
+    /// For example, it is starting, or has pruned this state.
+    #[display("its application gives no valid answer: {_0}")]
+    Application(String),
 }
 
-/// Why the validator is outside the set.
-pub(crate) async fn standing(node: &CometNode, address: &[u8]) -> Result<Standing, String> {
-    let Some(info) = signing_info(node, address).await? else { return Ok(Standing::NotInSet) };
-    if info.tombstoned {
-        return Ok(Standing::Tombstoned);
+/// The state of a node's application.
+pub(crate) struct Application<'a> {
+    pub(crate) node: &'a CometNode,
+    /// `None`: the present one.
+    pub(crate) height: Option<u64>,
+}
+
+impl Application<'_> {
+    /// The window and its allowance, without the counter. `None`: this is another application, or it never jails.
+    pub(crate) async fn limits(&self) -> Result<Option<Downtime>, QueryError> {
+        let params = decode::<ParamsAnswer>(self.query("/cosmos.slashing.v1beta1.Query/Params", &[]).await?)?;
+        Ok(params.and_then(|answer| {
+            let Params { window, min_signed } = answer.params?;
+            let exact = min_signed.parse::<u128>().ok()?.checked_mul(window.into())?;
+            // A half is rounded to the even number.
+            let needed = exact / ONE + u128::from(exact % ONE + exact / ONE % 2 > ONE / 2);
+            let allowed = window.checked_sub(needed.try_into().ok()?)?;
+            (needed > 0).then_some(Downtime { window, allowed, missed: 0 })
+        }))
     }
-    let is_jailed = match stored(node, "staking", 0x22, address).await? {
-        Some(operator) => {
-            decode::<Validator>(stored(node, "staking", 0x21, &operator).await?).is_some_and(|it| it.jailed)
+
+    pub(crate) async fn missed(&self, address: &[u8]) -> Result<Option<u64>, QueryError> {
+        Ok(self.signing_info(address).await?.map(|info| info.missed))
+    }
+
+    /// Why the validator is outside the set at this time. [`Standing::Unspecified`]: the application cannot say.
+    pub(crate) async fn standing(&self, address: &[u8], unix_seconds: i64) -> Result<Standing, String> {
+        match self.read_standing(address, unix_seconds).await {
+            Ok(standing) => Ok(standing),
+            Err(QueryError::Application(_)) => Ok(Standing::Unspecified),
+            Err(QueryError::Node(problem)) => Err(problem),
         }
+    }
+
+    async fn read_standing(&self, address: &[u8], unix_seconds: i64) -> Result<Standing, QueryError> {
+        let Some(info) = self.signing_info(address).await? else { return Ok(Standing::NotInSet) };
+        if info.tombstoned {
+            return Ok(Standing::Tombstoned);
+        }
+
+        for store in STAKING_STORES {
+            let Some(operator) = self.stored(store, 0x22, address).await? else { continue };
+            return Ok(match decode(self.stored(store, 0x21, &operator).await?)? {
+                Some(Validator { jailed: true }) => Standing::Jailed,
+                Some(_) => Standing::NotInSet,
+                None => Standing::Unspecified,
+            });
+        }
+
         // A consumer chain has no validators of its own. It notes the downtime, and its provider jails.
-        None => info.jailed_until.is_some_and(|until| until.seconds > 0),
-    };
-    Ok(if is_jailed { Standing::Jailed } else { Standing::NotInSet })
+        Ok(match info.jailed_until.unwrap_or_default().seconds {
+            ..=0 => Standing::NotInSet,
+            until if unix_seconds.saturating_sub(until) < CONSUMER_JAIL_SECONDS => Standing::Jailed,
+            _ => Standing::Unspecified,
+        })
+    }
+
+    async fn signing_info(&self, address: &[u8]) -> Result<Option<SigningInfo>, QueryError> {
+        decode(self.stored("slashing", 0x01, address).await?)
+    }
+
+    async fn stored(&self, store: &str, prefix: u8, address: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {
+        let length = address.len().try_into().map_err(invalid)?;
+        let head: &[u8] = if store == "mstaking" { &[prefix] } else { &[prefix, length] };
+        self.query(&format!("/store/{store}/key"), &[head, address].concat()).await
+    }
+
+    /// `None`: the application says that it has no such value.
+    async fn query(&self, path: &str, data: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {
+        let response = self.node.abci_query(path, data, self.height).await.map_err(QueryError::Node)?;
+        let Response { code, codespace, log, value } = serde_json::from_value(response).map_err(invalid)?;
+        match (code, codespace.as_str()) {
+            // The SDK has no error code for a state that it has pruned.
+            (0, _) if !log.contains("version does not exist") => value
+                .filter(|value| !value.is_empty())
+                .map(|value| BASE64.decode(value))
+                .transpose()
+                .map_err(invalid),
+            // The path or the store is unknown: to the SDK, or to another application.
+            (6, "sdk" | "") | (4, "store") | (1, "") => Ok(None),
+            _ => Err(invalid(format!("code {code}: {log:.200}"))),
+        }
+    }
 }
 
-async fn signing_info(node: &CometNode, address: &[u8]) -> Result<Option<SigningInfo>, String> {
-    stored(node, "slashing", 0x01, address).await.map(decode)
+fn decode<T: Message + Default>(bytes: Option<Vec<u8>>) -> Result<Option<T>, QueryError> {
+    bytes.map(|bytes| T::decode(&*bytes)).transpose().map_err(invalid)
 }
 
-async fn stored(
-    node: &CometNode,
-    store: &str,
-    prefix: u8,
-    address: &[u8],
-) -> Result<Option<Vec<u8>>, String> {
-    let length = address.len().try_into().map_err(|_| "its validator has an invalid address")?;
-    query(node, &format!("/store/{store}/key"), &[&[prefix, length], address].concat()).await
-}
-
-/// `None`: the application has no such value.
-async fn query(node: &CometNode, path: &str, data: &[u8]) -> Result<Option<Vec<u8>>, String> {
-    let data = if data.is_empty() { String::new() } else { format!("&data=0x{}", hex::encode(data)) };
-    let answer = node.get(&format!("/abci_query?path=%22{path}%22{data}")).await?;
-    Ok(answer.pointer("/result/response/value").and_then(|value| BASE64.decode(value.as_str()?).ok()))
-}
-
-fn decode<T: Message + Default>(bytes: Option<Vec<u8>>) -> Option<T> {
-    T::decode(&*bytes?).ok()
+fn invalid(problem: impl ToString) -> QueryError {
+    QueryError::Application(problem.to_string())
 }

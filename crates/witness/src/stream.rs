@@ -43,7 +43,7 @@ const ACCEPT_SALT: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 pub(crate) async fn connect(node: &CometNode) -> Result<impl AsyncRead + AsyncWrite + Unpin, String> {
     let key = BASE64.encode(random::<16>()?);
     let request = node
-        .request("/websocket")
+        .request(interlock_http::Request::get("/websocket"))
         .await
         .header(CONNECTION, HeaderValue::from_static("Upgrade"))
         .header(UPGRADE, HeaderValue::from_static("websocket"))

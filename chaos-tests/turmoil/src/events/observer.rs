@@ -120,6 +120,7 @@ impl Observer {
                     height,
                     unix_seconds: 1_800_000_000 + height.cast_signed(),
                     outcome: wire.into(),
+                    standing: None,
                 });
             }
             let request = v1::WitnessRequest { seen: Some(Seen::Chain(report)), ..Default::default() };

@@ -238,6 +238,14 @@ fn check_start(path: &Path) -> Result<String, CommandError> {
         return Ok(format!("{identity}, Ethereum keys, {} guard node(s)", config.guards.len()));
     }
     let in_stores = interlock_signer::check_start(&config).map_err(|error| file.wrong(error.to_string()))?;
+    for credentials in config.keys.iter().filter_map(|key| key.witness.as_ref()?.credentials_file.as_ref()) {
+        if let Err(error) = std::fs::File::open(credentials) {
+            crate::output::note(&format!(
+                "warning: the witness cannot read credentials_file {}: {error}",
+                credentials.display()
+            ));
+        }
+    }
     let not_asked = match in_stores {
         0 => String::new(),
         count => format!(" ({count} in key stores: `interlock signer doctor` tests them)"),

@@ -1,5 +1,6 @@
 //! Sums up the blocks of one key. The newest ones stay single, because witnesses still correct them.
 
+use super::Account;
 use crate::witness::{Block, Run, Standing};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -14,7 +15,7 @@ const PAUSE_SECONDS_MAX: u64 = 60;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Encode, Decode)]
 pub struct ChainRecord {
-    /// In the order of arrival, so that false heights do not stay.
+    /// In the order of [`Block::precedes`]. Without an account: in the order of arrival.
     #[n(0)]
     pub recent: VecDeque<Block>,
     /// Older blocks that are in no event yet.
@@ -25,20 +26,48 @@ pub struct ChainRecord {
     is_watched: bool,
     #[n(3)]
     pub standing: Option<Standing>,
+    /// `None`: the key has had no block since [`super::RULES_WITH_ACCOUNTS`].
+    #[n(4)]
+    pub account: Option<Account>,
 }
 
 impl ChainRecord {
+    pub(super) fn open_account(&mut self) {
+        if self.account.is_none() {
+            let account = self.account.insert(Account::default());
+            self.recent.iter().for_each(|block| account.record(block.height));
+        }
+    }
+
     /// Returns runs that must become an event now.
     pub(super) fn add(&mut self, block: Block) -> Option<Vec<Run>> {
         self.is_watched = true;
+        let mut index = self.recent.len();
+        if let Some(account) = &mut self.account {
+            account.record(block.height);
+            index = self.recent.iter().position(|known| block.precedes(known)).unwrap_or(index);
+        }
+
         match self.recent.iter_mut().rfind(|known| known.height == block.height) {
             Some(known) if block.replaces(known) => *known = block,
             Some(_) => {}
-            None => self.recent.push_back(block),
+            None => self.recent.insert(index, block),
         }
         if self.recent.len() > RECENT_BLOCKS {
             extend(&mut self.runs, self.recent.pop_front()?);
         }
+        self.take_full_runs()
+    }
+
+    /// Like [`Self::add`], but the block pushes out no recent one.
+    pub(super) fn fill_gap(&mut self, block: Block) -> Option<Vec<Run>> {
+        if self.account.as_mut()?.fill(block.height) {
+            extend(&mut self.runs, block);
+        }
+        self.take_full_runs()
+    }
+
+    fn take_full_runs(&mut self) -> Option<Vec<Run>> {
         (self.runs.len() >= RUNS_MAX).then(|| core::mem::take(&mut self.runs))
     }
 

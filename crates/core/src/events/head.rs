@@ -2,7 +2,8 @@
 
 use super::quota::{Quota, REFUSALS, ROUTINE};
 use super::{
-    Act, AlarmRecord, ChainRecord, Event, Fact, HOUR_MS, Note, Outline, Page, Stamp, UsedCertificate,
+    Act, AlarmRecord, ChainRecord, Event, Fact, HOUR_MS, Note, Outline, Page, RULES_WITH_ACCOUNTS, Stamp,
+    UsedCertificate,
 };
 use crate::witness::Standing;
 use crate::{Action, AuditChain, Book, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict};
@@ -180,7 +181,15 @@ impl TrailHead {
         let (key, fact) = match note {
             Note::Blocks(key, blocks) => {
                 let chain = self.chains.entry(*key).or_default();
+                if book.rules() >= RULES_WITH_ACCOUNTS {
+                    chain.open_account();
+                }
                 let full = blocks.iter().filter_map(|block| chain.add(*block));
+                return full.map(|runs| (Some(*key), unix_ms, Fact::Blocks(runs))).collect();
+            }
+            Note::GapBlocks(key, blocks) => {
+                let chain = self.chains.entry(*key).or_default();
+                let full = blocks.iter().filter_map(|block| chain.fill_gap(*block));
                 return full.map(|runs| (Some(*key), unix_ms, Fact::Blocks(runs))).collect();
             }
             Note::Act(act, detail) => {
@@ -232,9 +241,10 @@ impl TrailHead {
     }
 
     pub(crate) fn view(&self, book: &Book, newest_record: Option<(LogPosition, AuditChain)>) -> TrailView {
-        let watched = self.chains.iter().filter(|(_, chain)| !chain.recent.is_empty());
-        let sums =
-            watched.map(|(key, chain)| (Some(*key), self.outline.unix_ms, Fact::Blocks(chain.pending())));
+        let sums = self.chains.iter().map(|(key, chain)| (*key, chain.pending()));
+        let sums = sums
+            .filter(|(_, runs)| !runs.is_empty())
+            .map(|(key, runs)| (Some(key), self.outline.unix_ms, Fact::Blocks(runs)));
         let at = |item| LogPosition { log_index: self.outline.log_indexes.end, item };
         let pending = self
             .counts()

@@ -3,11 +3,13 @@
 //! It is a function of the Raft log, with the times that the leader put there. So each node has the same bytes. The
 //! state has only its head. No approval rule reads anything of this folder, and no input may make it panic.
 
+mod account;
 mod blocks;
 mod head;
 mod pages;
 mod quota;
 
+pub use account::Account;
 pub use blocks::ChainRecord;
 pub use head::{Recorded, TrailHead, TrailView};
 pub use pages::{Link, Outline, Page, PageLabel};
@@ -19,6 +21,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use minicbor::{Decode, Encode};
+
+/// Each key has an [`Account`]. Every node can read [`Note::GapBlocks`] and [`crate::witness::Outcome::Unexplained`].
+pub const RULES_WITH_ACCOUNTS: u32 = 9;
 
 pub const HOUR_MS: u64 = 3_600_000;
 pub const DAY_MS: u64 = 24 * HOUR_MS;
@@ -53,6 +58,9 @@ pub enum Note {
     /// The certificate that an operator or a job with this name uses. `None`: forget it.
     #[n(5)]
     Certificate(#[n(0)] Reason, #[n(1)] Option<UsedCertificate>),
+    /// Blocks for the gaps of the key's [`Account`]. Others are ignored.
+    #[n(6)]
+    GapBlocks(#[n(0)] KeyId, #[n(1)] Vec<Block>),
 }
 
 /// The times are in seconds since 1970.

@@ -5,6 +5,7 @@ use interlock_core::cometbft::{Position, Step, Timestamp};
 use interlock_core::events::ChainRecord;
 use interlock_core::witness::{Approvals, Block, Judgement, Outcome, Sighting};
 use interlock_core::{KeyId, KeyRecord, SignerId};
+use interlock_health::uptime::Losses;
 use interlock_health::{ChainFacts, CopyResponse, Downtime, Standing, WatchedNode};
 use interlock_host::Mutex;
 use interlock_store::StateHandle;
@@ -12,9 +13,11 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
 
-/// A witness reads fewer blocks again when it starts, so these are not recorded twice.
-const BLOCKS_KEPT: usize = 256;
-const BLOCKS_SHOWN: usize = 100;
+/// 10 minutes of the fastest chains, for [`Losses`].
+const BLOCKS_KEPT: usize = 1_500;
+/// Most blocks of a key that the recorder takes at once. Witnesses send the others again.
+const NOTE_BLOCKS_MAX: usize = 256;
+const HEIGHTS_SHOWN: u64 = 100;
 /// A witness reports at least every 3 s. After this time, what it said about the present no longer counts.
 const VIEW_LASTS: Duration = Duration::from_secs(10);
 /// How long a foreign signature is a problem, and a key without reports is remembered.
@@ -56,8 +59,11 @@ pub(crate) struct WitnessedKey {
     approvals: Option<Approvals>,
     /// The highest vote that a witness has verified, except its own.
     highest_vote: Option<Position>,
-    /// Each with whether the audit trail has it. In the order of arrival, so that false heights do not stay.
+    /// Each with whether the audit trail has it. In the order of [`Block::precedes`].
     blocks: VecDeque<(Block, bool)>,
+    losses: Option<Losses>,
+    /// They wait for the recorder, so that no report waits for them.
+    gap_blocks: BTreeMap<u64, Block>,
     finding: Option<Finding>,
 }
 
@@ -92,13 +98,35 @@ impl WitnessedKey {
                     unrecorded.extend((!*is_recorded).then_some(*known));
                 }
                 None => {
-                    self.blocks.push_back((*block, false));
+                    let later =
+                        self.blocks.iter().rev().take_while(|(known, _)| block.precedes(known)).count();
+                    self.blocks.insert(self.blocks.len() - later, (*block, false));
                     unrecorded.push(*block);
                 }
             }
         }
+
         self.blocks.drain(..self.blocks.len().saturating_sub(BLOCKS_KEPT));
+        if !unrecorded.is_empty() {
+            let blocks: Vec<Block> = self.blocks.iter().map(|(block, _)| *block).collect();
+            self.losses = Losses::of_fast_chain(&blocks);
+        }
         unrecorded
+    }
+
+    pub(crate) fn add_gap_blocks(&mut self, blocks: impl Iterator<Item = Block>) {
+        for block in blocks {
+            let known = self.gap_blocks.entry(block.height).or_insert(block);
+            known.outcome = known.outcome.max(block.outcome);
+            if self.gap_blocks.len() > NOTE_BLOCKS_MAX {
+                self.gap_blocks.pop_last();
+            }
+        }
+    }
+
+    /// If they do not reach the log, their gap stays, and a witness reads them again.
+    pub(crate) fn take_gap_blocks(&mut self) -> Vec<Block> {
+        std::mem::take(&mut self.gap_blocks).into_values().collect()
     }
 
     /// How many of how many newest commits from this height on lack a vote that was signed. `None`: only few do, or
@@ -118,18 +146,24 @@ impl WitnessedKey {
     }
 
     pub(crate) fn unrecorded(&self) -> Vec<Block> {
-        self.blocks.iter().filter(|(_, is_recorded)| !is_recorded).map(|(block, _)| *block).collect()
+        self.blocks
+            .iter()
+            .filter(|(_, is_recorded)| !is_recorded)
+            .map(|(block, _)| *block)
+            .take(NOTE_BLOCKS_MAX)
+            .collect()
     }
 
     /// Call this while another node leads. Else old blocks would later be joined to new ones.
     pub(crate) fn forget_chain(&mut self) {
         self.blocks.clear();
+        self.losses = None;
         self.finding = None;
     }
 
     pub(crate) fn set_recorded(&mut self, blocks: &[Block]) {
         for (known, is_recorded) in &mut self.blocks {
-            *is_recorded |= blocks.contains(known);
+            *is_recorded = *is_recorded || blocks.contains(known);
         }
     }
 
@@ -169,7 +203,8 @@ pub(super) fn chain_facts(
     logged: Option<&ChainRecord>,
     now: Instant,
 ) -> Option<ChainFacts> {
-    let reported = witnessed.iter().flat_map(|it| &it.blocks).map(|(block, _)| block);
+    let reported =
+        witnessed.iter().flat_map(|it| it.blocks.iter().rev().take(NOTE_BLOCKS_MAX)).map(|(block, _)| block);
     let mut blocks: Vec<Block> = logged.iter().flat_map(|it| &it.recent).chain(reported).copied().collect();
     blocks.sort_by_key(|block| block.height);
     blocks.dedup_by(|block, kept| {
@@ -178,7 +213,11 @@ pub(super) fn chain_facts(
         }
         block.height == kept.height
     });
-    blocks.drain(..blocks.len().saturating_sub(BLOCKS_SHOWN));
+    let newest = blocks.last().map_or(0, |block| block.height);
+    blocks.retain(|block| newest - block.height < HEIGHTS_SHOWN);
+    for block in blocks.iter_mut().filter(|block| block.outcome == Outcome::Unexplained) {
+        block.outcome = Outcome::NotInSet;
+    }
 
     let Some(witnessed) = witnessed else {
         return (!blocks.is_empty()).then(|| ChainFacts { blocks, ..ChainFacts::default() });
@@ -187,6 +226,7 @@ pub(super) fn chain_facts(
     let is_read = views().any(|view| view.response.is_some());
     Some(ChainFacts {
         blocks,
+        losses: witnessed.losses,
         standing: witnessed.standing(now),
         foreign: witnessed.finding(record, now),
         waiting: views().find_map(|view| view.waiting.clone()),

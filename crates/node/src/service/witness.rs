@@ -5,7 +5,7 @@ use crate::health::witnessed::{ChainView, WitnessedKey};
 use crate::service::Shared;
 use crate::service::answer::no_verdict;
 use interlock_core::book::{RULES_WITH_EVENTS, RULES_WITH_WITNESS};
-use interlock_core::events::{ChainRecord, Note};
+use interlock_core::events::{ChainRecord, Note, RULES_WITH_ACCOUNTS};
 use interlock_core::witness::{
     Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
 };
@@ -37,7 +37,9 @@ pub(super) async fn serve(
     }
     let call = Call { shared, signer };
     match &request.seen {
-        Some(Seen::Chain(report)) if report.votes.len().max(report.blocks.len()) <= WITNESSED_MAX => {
+        Some(Seen::Chain(report))
+            if report.votes.len().max(report.blocks.len()).max(report.gap_blocks.len()) <= WITNESSED_MAX =>
+        {
             call.chain(report).await
         }
         Some(Seen::Live(report)) if report.key_ids.len() <= WITNESSED_MAX => call.live(report).await,
@@ -56,17 +58,8 @@ impl Call<'_> {
         let judged = report.votes.iter().zip(&votes).zip(judgements);
         let foreign: Vec<_> =
             judged.filter(|(_, it)| *it == Judgement::Foreign).map(|(vote, _)| vote).collect();
-        let mut blocks: Vec<Block> = report.blocks.iter().filter_map(block_from_wire).collect();
-        let has_events = self.shared.state.read(|applied| applied.state.rule_version()) >= RULES_WITH_EVENTS;
-        let is_jailed =
-            matches!(standing_from_wire(report.standing), Some(Standing::Jailed | Standing::Tombstoned));
-        for block in blocks
-            .iter_mut()
-            .rev()
-            .take_while(|it| has_events && is_jailed && it.outcome == Outcome::NotInSet)
-        {
-            block.outcome = Outcome::Jailed;
-        }
+        let rules = self.shared.state.read(|applied| applied.state.rule_version());
+        let mut blocks = blocks_of(report, rules);
         for block in &mut blocks {
             if foreign.iter().any(|(wire, vote)| wire.in_commit && vote.position.height == block.height) {
                 block.outcome = Outcome::Foreign;
@@ -78,7 +71,7 @@ impl Call<'_> {
                 .await?;
         }
         if report.record && !unrecorded.is_empty() {
-            if has_events {
+            if rules >= RULES_WITH_EVENTS {
                 self.shared
                     .proposer
                     .note(vec![Note::Blocks(key, unrecorded.clone())])
@@ -93,7 +86,19 @@ impl Call<'_> {
             foreign_key_ids: foreign.first().map(|_| report.key_id.clone()).into_iter().collect(),
             active: record.state == KeyState::Active,
             starting: record.is_starting,
+            gaps: self.fill_gaps(key, report).unwrap_or_default(),
         })
+    }
+
+    /// Returns the gaps that this witness can read. `None`: the key has no account, or the witness reads no old block.
+    fn fill_gaps(&self, key: KeyId, report: &v1::ChainReport) -> Option<Vec<v1::Heights>> {
+        self.with_key(key, Protocol::Cometbft, |_, logged, witnessed| {
+            let account = logged?.account.as_ref()?;
+            witnessed.add_gap_blocks(report.gap_blocks.iter().filter_map(block_from_wire));
+
+            let v1::Heights { start, end } = report.readable?;
+            Some(account.gaps(start..end).map(|gap| v1::Heights { start: gap.start, end: gap.end }).collect())
+        })?
     }
 
     /// Returns the blocks that the audit trail lacks.
@@ -118,7 +123,12 @@ impl Call<'_> {
     ) -> Result<(KeyRecord, Vec<Judgement>), Status> {
         let judge = || {
             self.with_key(key, Protocol::Cometbft, |record, logged, witnessed| {
-                witnessed.views.insert(self.signer.clone(), view(&self.signer, report, record));
+                let mut view = view(&self.signer, report, record);
+                let known = witnessed.standing(view.at).or_else(|| logged?.standing);
+                if report.standing_unexplained && is_jail(known) {
+                    view.standing = known;
+                }
+                witnessed.views.insert(self.signer.clone(), view);
                 (record.clone(), witnessed.judge(record, logged, votes))
             })
         };
@@ -250,6 +260,29 @@ impl Call<'_> {
         }
         result
     }
+}
+
+fn is_jail(standing: Option<Standing>) -> bool {
+    matches!(standing, Some(Standing::Jailed | Standing::Tombstoned))
+}
+
+/// The recent blocks, with outcomes that each guard node of this rule version can read.
+fn blocks_of(report: &v1::ChainReport, rules: u32) -> Vec<Block> {
+    let mut blocks: Vec<Block> = report.blocks.iter().filter_map(block_from_wire).collect();
+    // An older signer says only whether the validator is in jail now.
+    if is_jail(standing_from_wire(report.standing)) {
+        let outside = blocks.iter_mut().rev().take_while(|block| block.outcome <= Outcome::Jailed);
+        outside.for_each(|block| block.outcome = Outcome::Jailed);
+    }
+
+    for block in &mut blocks {
+        block.outcome = match block.outcome {
+            Outcome::Unexplained if rules < RULES_WITH_ACCOUNTS => Outcome::NotInSet,
+            Outcome::Jailed if rules < RULES_WITH_EVENTS => Outcome::NotInSet,
+            outcome => outcome,
+        };
+    }
+    blocks
 }
 
 fn response(report: &v1::ChainReport, record: &KeyRecord) -> CopyResponse {

@@ -131,13 +131,17 @@ impl Recorder {
             serials.filter(|serial| !trail.revoked.contains(serial)).map(Note::Revoked).collect();
 
         notes.extend(self.certificates(trail));
-        for (key, witnessed) in self.health.memory.witnesses.lock().iter() {
+        for (key, witnessed) in self.health.memory.witnesses.lock().iter_mut() {
             let logged = trail.chains.get(key).and_then(|chain| chain.standing);
             let standing = witnessed.standing(Instant::now()).filter(|standing| Some(*standing) != logged);
             notes.extend(standing.map(|standing| Note::Standing(*key, standing)));
             notes.extend(
                 Some(witnessed.unrecorded()).filter(|it| !it.is_empty()).map(|it| Note::Blocks(*key, it)),
             );
+            let gap_blocks = witnessed.take_gap_blocks();
+            if !gap_blocks.is_empty() {
+                notes.push(Note::GapBlocks(*key, gap_blocks));
+            }
         }
         // The witnesses are in a hash map, and a simulation must repeat itself.
         notes.sort_by_cached_key(interlock_core::events::to_bytes);

@@ -35,8 +35,12 @@ async fn the_leader_shows_the_last_blocks_and_other_nodes_show_none() {
         (7, 1, v1::BlockOutcome::Missed),
         (8, 1 << 40, v1::BlockOutcome::Signed),
     ];
-    let blocks =
-        blocks.map(|(height, unix_seconds, it)| v1::SeenBlock { height, unix_seconds, outcome: it.into() });
+    let blocks = blocks.map(|(height, unix_seconds, it)| v1::SeenBlock {
+        height,
+        unix_seconds,
+        outcome: it.into(),
+        standing: None,
+    });
     let standing = v1::Standing::Jailed.into();
     let report = v1::ChainReport { key_id: key, blocks: blocks.to_vec(), standing, ..Default::default() };
     let (leader, strip, metrics) = eventually("blocks on the leader", async || {

@@ -112,6 +112,7 @@ async fn blocks_and_proof_are_recorded_once(cluster: &Cluster, key: Vec<u8>, lea
         height,
         unix_seconds: 0,
         outcome: outcome.into(),
+        standing: None,
     };
     let blocks = [v1::BlockOutcome::Signed, v1::BlockOutcome::Signed, v1::BlockOutcome::Missed];
     let blocks: Vec<_> = (5..).zip(blocks).map(|(height, outcome)| block(height, outcome)).collect();
@@ -166,4 +167,49 @@ async fn without_a_setting_only_a_key_of_rule_version_8_is_frozen_or_blind() {
             if is_new { ("frozen", "freeze") } else { ("active", "alarm") }
         );
     }
+}
+
+fn missed(heights: std::ops::Range<u64>) -> Vec<v1::SeenBlock> {
+    let outcome = v1::BlockOutcome::Missed.into();
+    heights.map(|height| v1::SeenBlock { height, unix_seconds: 0, outcome, standing: None }).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_witness_is_asked_for_the_gaps_that_it_can_read_until_they_are_recorded() {
+    let cluster = Cluster::running_with_rules(8).await;
+    let key = add_key(&cluster).await;
+    let gaps_after = async |blocks, gap_blocks| {
+        let readable = Some(v1::Heights { start: 200, end: 600 });
+        let report = v1::ChainReport { blocks, gap_blocks, readable, record: true, ..Default::default() };
+        tell(&cluster, "alpha", &key, report).await.gaps
+    };
+    gaps_after(missed(1..10), Vec::new()).await;
+    assert_eq!(gaps_after(missed(690..700), missed(200..210)).await, [], "not under rule version 8");
+
+    raise_rules(&cluster, 1).await;
+    assert_eq!(gaps_after(missed(700..701), Vec::new()).await, [v1::Heights { start: 200, end: 600 }]);
+    eventually("a smaller gap", async || {
+        (gaps_after(Vec::new(), missed(200..400)).await == [v1::Heights { start: 400, end: 600 }])
+            .then_some(())
+    })
+    .await;
+
+    let chain = show(&cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
+    assert_eq!((chain.missed, chain.newest_height), (11, Some(700)), "only the newest 100 heights");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_an_answer_of_the_chain_ends_a_jail() {
+    let cluster = Cluster::running().await;
+    let key = add_key(&cluster).await;
+    let shown_after = async |standing: v1::Standing, standing_unexplained| {
+        let report =
+            v1::ChainReport { standing: standing.into(), standing_unexplained, ..Default::default() };
+        tell(&cluster, "alpha", &key, report).await;
+        show(&cluster, &key).await.0.condition?.activity?.chain?.standing
+    };
+
+    shown_after(v1::Standing::Jailed, false).await;
+    assert_eq!(shown_after(v1::Standing::NotInSet, true).await.as_deref(), Some("jailed"));
+    assert_eq!(shown_after(v1::Standing::NotInSet, false).await.as_deref(), Some("not_in_set"));
 }

@@ -48,7 +48,7 @@ fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -
 /// The sign in a bar says the same as its color, for a print in black and white.
 fn bar(date: &str, counts: Option<Counts>, target: f64) -> String {
     let (class, sign) = match counts {
-        Some(counts) if counts.not_in_set == 0 && counts.percent_at_least() >= Some(target) => ("good", ""),
+        Some(counts) if counts.not_in_set == 0 && counts.percent() >= Some(target) => ("good", ""),
         Some(counts) if counts.percent_at_most().is_some_and(|percent| percent < target) => ("bad", "!"),
         _ => ("none", "?"),
     };

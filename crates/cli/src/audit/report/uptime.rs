@@ -140,8 +140,8 @@ impl Uptimes {
                 key_name: names.get(&key).cloned(),
                 key_id: Some(key.to_string()),
                 blocks,
-                percent: total.percent_at_least(),
-                percent_of_seen: total.percent(),
+                percent: total.percent(),
+                percent_of_seen: total.percent_of_seen(),
                 gaps: gaps(Period { from_ms, ..period }, &stretches, &notes),
                 outages: outages(
                     &stretches,

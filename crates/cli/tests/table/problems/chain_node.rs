@@ -21,9 +21,9 @@ use time::format_description::well_known::Rfc3339;
 
 /// The slashing parameters in Protobuf: a window of 1,000 blocks, of which 60 % must be signed.
 const PARAMS: &[u8] = b"\x0a\x17\x08\xe8\x07\x12\x12600000000000000000";
-/// Fields of the signing info in Protobuf: the tag of `missed_blocks_counter`, and a `jailed_until` that is set.
+/// Fields of the signing info in Protobuf: the tag of `missed_blocks_counter`, and a `jailed_until` in the year 2097.
 const MISSED_TAG: u8 = 0x30;
-const JAILED_UNTIL: [u8; 4] = [0x22, 2, 0x08, 1];
+const JAILED_UNTIL: [u8; 8] = [0x22, 6, 0x08, 0x80, 0x80, 0x80, 0x80, 0x0f];
 
 #[derive(Default, PartialEq)]
 pub(super) enum Standing {

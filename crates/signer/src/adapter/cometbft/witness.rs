@@ -69,6 +69,7 @@ impl Witness {
         let node = |name, address: &String, only_commits| Node {
             name,
             address: address.clone(),
+            is_far: false,
             only_commits,
             credentials_file: config.credentials_file.clone(),
         };
@@ -78,7 +79,8 @@ impl Witness {
         let mut nodes: Vec<Node> = own.collect();
         let own_count = nodes.len();
         for (number, address) in (1..).zip(&config.rpc_addresses) {
-            nodes.push(node(format!("rpc_addresses {number}"), address, config.live_votes != LiveVotes::All));
+            let far = node(format!("rpc_addresses {number}"), address, config.live_votes != LiveVotes::All);
+            nodes.push(Node { is_far: true, ..far });
         }
         let is_wanted =
             !nodes.is_empty() || config.on_foreign == Some(OnForeign::Freeze) && !key.nodes.is_empty();
