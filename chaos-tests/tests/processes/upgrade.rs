@@ -198,6 +198,23 @@ fn status_says_if_the_leader_is_too_old_to_judge_keys() {
     });
 }
 
+#[test]
+fn no_release_takes_a_limited_certificate_for_a_full_one() {
+    let mut world = World::created_by(older().as_deref().unwrap_or(interlock()), SIGNERS.len());
+    world.cluster.start_nodes_with_oldest_rules().unwrap();
+    let run = |line: &str| {
+        let mut command = std::process::Command::new(interlock());
+        let ended = command.args(line.split(' ')).current_dir(world.directory()).output().unwrap();
+        (ended.status.success(), String::from_utf8(ended.stderr).unwrap())
+    };
+    assert!(run("pki renew --dir pki --role operator --name tester --key other-*").0);
+
+    for line in [&format!("key show {KEY_NAME}"), "cluster raise-rules", "backup save --out team.backup"] {
+        let (is_done, error) = run(&format!("{line} --config operator.toml"));
+        assert!(!is_done && error.contains("IL-0044") && error.contains("limited to"), "{line}: {error}");
+    }
+}
+
 /// The order of the documentation: followers, the leader, the standby, and after a failover the other signer.
 fn nodes_and_then_signers() {
     let mut run = Upgrade::begun();

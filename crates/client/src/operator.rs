@@ -109,6 +109,16 @@ impl OperatorClient {
         Self { leader: LeaderClient::new(channels.following(None, None)), patience }
     }
 
+    /// Whether the certificate is limited to keys. Then each answer leaves out the other keys.
+    pub fn is_limited(&self) -> bool {
+        self.leader.channels().tls.as_ref().is_some_and(|tls| tls.identity().is_limited())
+    }
+
+    /// Fails if the certificate may not add this key with these signers. It changes nothing.
+    pub async fn check_add_key(&self, request: v1::AddKeyRequest) -> Result<(), OperatorError> {
+        self.note_removals(&mut [request]).await
+    }
+
     /// Adds a key. Repeating it is harmless.
     pub async fn add_key(&self, mut request: v1::AddKeyRequest) -> Result<Change, OperatorError> {
         self.note_removals(std::slice::from_mut(&mut request)).await?;
@@ -272,6 +282,11 @@ fn rejection_of(status: &Status) -> Option<OperatorError> {
         return Some(OperatorError::MembersRefused { refusal, message });
     }
     match status.code() {
+        Code::Unauthenticated if message.contains(".limited.interlock\" is not an identity") => {
+            let message =
+                "a guard node is too old for a certificate that is limited to keys: upgrade all guard nodes";
+            Some(OperatorError::NotAuthorised { message: message.to_owned() })
+        }
         Code::PermissionDenied | Code::Unauthenticated => Some(OperatorError::NotAuthorised { message }),
         Code::InvalidArgument
         | Code::NotFound

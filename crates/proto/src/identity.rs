@@ -1,10 +1,18 @@
 //! The identity in a certificate: `<name>.<role>.interlock` as a DNS name.
 //!
 //! It is a DNS name, not a private extension. So TLS itself checks that a server is the intended node, at any address.
+//!
+//! A certificate that is limited to keys has the name `<name>.<role>.limited.interlock`, and its patterns as URI names.
+//! Invariant: it has no name that an older release accepts, because that release would ignore the limit (ADR 0049).
 
+use interlock_core::{KeyPattern, KeyPatternError};
 use std::str::FromStr;
+use std::sync::Arc;
 
 const SUFFIX: &str = "interlock";
+const LIMITED_SUFFIX: &str = "limited.interlock";
+const KEY_URI_PREFIX: &str = "interlock:key:";
+const PATTERNS_MAX: usize = 64;
 
 /// What a certificate's owner may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
@@ -45,6 +53,14 @@ pub enum IdentityError {
     Form(String),
     #[error("the name {0:?} is not valid in a certificate: use 1 to 63 lower-case letters, digits and '-'")]
     Name(String),
+    #[error(transparent)]
+    Pattern(#[from] KeyPatternError),
+    #[error("a {0} certificate cannot be limited to keys: use the role operator or viewer")]
+    LimitedRole(Role),
+    #[error("a limited certificate needs 1 to {PATTERNS_MAX} key names or patterns, not {0}")]
+    PatternCount(usize),
+    #[error("a certificate with key patterns needs exactly one DNS name, <name>.<role>.{LIMITED_SUFFIX}")]
+    LimitedName,
 }
 
 impl FromStr for Role {
@@ -64,6 +80,8 @@ pub struct Identity {
     /// Signer name, operator name, or a node ID in decimal.
     pub name: String,
     pub role: Role,
+    /// The only keys that the owner may see and change. `None`: all keys.
+    pub keys: Option<Arc<Vec<KeyPattern>>>,
 }
 
 impl Identity {
@@ -72,11 +90,35 @@ impl Identity {
         if name.is_empty() || name.len() > 63 || !name.chars().all(fits) {
             return Err(IdentityError::Name(name.to_owned()));
         }
-        Ok(Self { name: name.to_owned(), role })
+        Ok(Self { name: name.to_owned(), role, keys: None })
+    }
+
+    pub fn limited_to(self, keys: Vec<KeyPattern>) -> Result<Self, IdentityError> {
+        if !matches!(self.role, Role::Operator | Role::Viewer) {
+            return Err(IdentityError::LimitedRole(self.role));
+        }
+        if keys.is_empty() || keys.len() > PATTERNS_MAX {
+            return Err(IdentityError::PatternCount(keys.len()));
+        }
+        Ok(Self { keys: Some(keys.into()), ..self })
+    }
+
+    pub fn is_limited(&self) -> bool {
+        self.keys.is_some()
+    }
+
+    /// Whether the limit includes the key with this name.
+    pub fn covers(&self, key_name: &str) -> bool {
+        self.keys.as_ref().is_none_or(|keys| KeyPattern::any_matches(keys, key_name))
+    }
+
+    /// The limit as texts. `None`: all keys.
+    pub fn patterns(&self) -> Option<Vec<String>> {
+        Some(self.keys.as_ref()?.iter().map(ToString::to_string).collect())
     }
 
     pub fn node(node_id: u64) -> Self {
-        Self { name: node_id.to_string(), role: Role::Node }
+        Self { name: node_id.to_string(), role: Role::Node, keys: None }
     }
 
     /// The node ID; `None` for other roles.
@@ -85,7 +127,27 @@ impl Identity {
     }
 
     pub fn dns_name(&self) -> String {
-        format!("{}.{}.{SUFFIX}", self.name, self.role)
+        let suffix = if self.is_limited() { LIMITED_SUFFIX } else { SUFFIX };
+        format!("{}.{}.{suffix}", self.name, self.role)
+    }
+
+    pub fn uri_names(&self) -> Vec<String> {
+        self.patterns().iter().flatten().map(|pattern| format!("{KEY_URI_PREFIX}{pattern}")).collect()
+    }
+
+    /// Reads the names of a limited certificate. `None`: they have no sign of a limit. Half a limit is an error.
+    pub fn from_limited_names(dns_names: &[&str], uris: &[&str]) -> Result<Option<Self>, IdentityError> {
+        let patterns = uris.iter().filter_map(|uri| uri.strip_prefix(KEY_URI_PREFIX));
+        let patterns = patterns.map(KeyPattern::parse).collect::<Result<Vec<_>, _>>()?;
+        let owner = dns_names.iter().find_map(|name| name.strip_suffix(LIMITED_SUFFIX));
+
+        match owner {
+            None if patterns.is_empty() => Ok(None),
+            Some(owner) if dns_names.len() == 1 => {
+                Self::from_dns_name(&format!("{owner}{SUFFIX}"))?.limited_to(patterns).map(Some)
+            }
+            _ => Err(IdentityError::LimitedName),
+        }
     }
 
     pub fn from_dns_name(dns_name: &str) -> Result<Self, IdentityError> {
@@ -111,6 +173,30 @@ mod tests {
         assert_eq!(Identity::from_dns_name("alpha.signer.interlock"), Ok(alpha));
         assert_eq!(Identity::from_dns_name("3.node.interlock").unwrap().node_id(), Some(3));
         assert_eq!(Identity::from_dns_name("3.signer.interlock").unwrap().node_id(), None);
+    }
+
+    #[test]
+    fn a_limit_is_read_whole_or_refused() {
+        let (limited, full) = ("juno.operator.limited.interlock", "juno.operator.interlock");
+        let key = "interlock:key:juno-*";
+        let team = Identity::from_limited_names(&[limited], &["urn:other", key]).unwrap().unwrap();
+        assert_eq!((team.dns_name(), team.uri_names()), (limited.to_owned(), vec![key.to_owned()]));
+        assert!(team.covers("juno-1") && !team.covers("osmo-1"));
+        assert!(Identity::from_dns_name(limited).is_err());
+        assert_eq!(Identity::from_limited_names(&[full], &["urn:other"]), Ok(None));
+
+        let wrong: [(&[&str], &[&str]); 7] = [
+            (&[limited], &[]),
+            (&[full], &[key]),
+            (&[full, limited], &[key]),
+            (&[full, limited], &[]),
+            (&[limited], &[key, "interlock:key:"]),
+            (&[limited], &[key; PATTERNS_MAX + 1]),
+            (&["juno.backup.limited.interlock"], &[key]),
+        ];
+        for (dns_names, uris) in wrong {
+            assert!(Identity::from_limited_names(dns_names, uris).is_err(), "{dns_names:?} {uris:?}");
+        }
     }
 
     #[test]

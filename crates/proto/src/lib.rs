@@ -63,6 +63,9 @@ pub use witness::{
     watched_node_from_wire, watched_node_to_wire,
 };
 
+/// The event of `key export` has this text before the name of the key. The event trail stores it.
+pub const EXPORT_OF_KEY: &str = "the signing history of key ";
+
 /// Most keys of one `AddKeys` or `ImportClaims`.
 pub const CHANGES_MAX: usize = 1000;
 

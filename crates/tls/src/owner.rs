@@ -63,10 +63,21 @@ fn owner(certificate: &X509Certificate<'_>) -> Result<Identity, OwnerError> {
     let names = certificate
         .subject_alternative_name()
         .map_err(|_| OwnerError::Malformed("its list of names is damaged".to_owned()))?;
-    let names = names.iter().flat_map(|extension| &extension.value.general_names);
+    let mut dns_names = Vec::new();
+    let mut uris = Vec::new();
+    for name in names.iter().flat_map(|extension| &extension.value.general_names) {
+        match name {
+            GeneralName::DNSName(name) => dns_names.push(*name),
+            GeneralName::URI(uri) => uris.push(*uri),
+            _ => {}
+        }
+    }
+    if let Some(limited) = Identity::from_limited_names(&dns_names, &uris).map_err(OwnerError::NotOurs)? {
+        return Ok(limited);
+    }
+
     let mut wrong = OwnerError::NoName;
-    for name in names {
-        let GeneralName::DNSName(name) = name else { continue };
+    for name in dns_names {
         match Identity::from_dns_name(name) {
             Ok(identity) => return Ok(identity),
             Err(error) => wrong = OwnerError::NotOurs(error),

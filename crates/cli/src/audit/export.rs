@@ -31,6 +31,7 @@ struct Sink<'a> {
 
 pub(super) async fn run(args: &AuditExportArgs) -> Result<(), CliError> {
     let mut source = Source::open(&args.source)?;
+    source.require_all_keys()?;
     let mut sink = Sink { path: args.append.as_deref().unwrap_or(Path::new("")), file: None, cut_at: None };
     let last = if args.append.is_some() { sink.open()? } else { None };
 

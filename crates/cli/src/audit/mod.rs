@@ -8,6 +8,7 @@ pub(crate) mod source;
 mod trail;
 
 pub(crate) use export::note_export;
+pub(crate) use trail::newest_event;
 
 use crate::error::{CliError, codes};
 use crate::operator::{connect, read_key};

@@ -53,6 +53,20 @@ impl Source {
         }
     }
 
+    pub(crate) fn is_limited(&self) -> bool {
+        matches!(self, Self::Node { client, .. } if client.is_limited())
+    }
+
+    /// A chain of digests can be checked only with the records of all keys.
+    pub(crate) fn require_all_keys(&self) -> Result<(), CliError> {
+        if self.is_limited() {
+            let problem =
+                "this needs the trail of all keys, but the certificate is limited to the keys of a team";
+            return Err(CliError::new(&codes::NOT_PERMITTED, problem));
+        }
+        Ok(())
+    }
+
     /// Gives each page to `take`, in order. Returns the damage that was found.
     pub(crate) async fn read_all(
         &mut self,
@@ -67,6 +81,7 @@ impl Source {
         indexes: Range<u64>,
         mut take: impl FnMut(Page) -> Result<(), CliError>,
     ) -> Result<Vec<String>, CliError> {
+        self.require_all_keys()?;
         let (mut next, mut damage) = (Some(LogPosition { log_index: indexes.start, item: 0 }), Vec::new());
         while let Some(from) = next {
             let mut page = self.page(from, None).await?;

@@ -100,7 +100,9 @@ impl Trail {
     /// A page from any node.
     pub(super) async fn page(&self, index: usize) -> Result<Vec<(Link, Event)>, PageError> {
         let mut page = self.own_page(index).await;
-        for (id, _) in self.others.iter().filter(|(_, head)| head.is_some()) {
+        // A node that is behind would give a limited certificate only the start of the page.
+        let has_page = |head: &Outline| index < head.full.len();
+        for (id, _) in self.others.iter().filter(|(_, head)| head.as_ref().is_some_and(has_page)) {
             if let (Err(_), Pages::Node(client, _)) = (&page, &self.pages) {
                 page = page_of(client, *id, &self.view.outline, index).await.or(page);
             }
@@ -117,8 +119,25 @@ impl Trail {
         if label.end.number == link.number || link.number == 0 {
             return Some(link == label.end || link == Link::start());
         }
-        Some(page_of(client, id, outline, index).await.ok()?.iter().any(|(found, _)| *found == link))
+        let events = page_of(client, id, outline, index).await.ok()?;
+        let (found, _) = events.iter().find(|(found, _)| found.number == link.number)?;
+        Some(*found == link)
     }
+}
+
+/// The newest result of `judge`, which gets the events backwards until a page is missing.
+pub(crate) async fn newest_event<T>(
+    client: &OperatorClient,
+    judge: impl Fn(&Event) -> Option<T>,
+) -> Result<Option<T>, CliError> {
+    let Some(trail) = Trail::of_cluster(client, &mut None).await? else { return Ok(None) };
+    for (index, _) in trail.view.outline.labels().rev() {
+        let Ok(events) = trail.page(index).await else { break };
+        if let Some(found) = events.iter().rev().find_map(|(_, event)| judge(event)) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
 }
 
 /// The pages that cannot be read. Neighbors are joined.
@@ -168,12 +187,31 @@ async fn page_of(
     outline: &Outline,
     index: usize,
 ) -> Result<Vec<(Link, Event)>, PageError> {
+    if client.is_limited() {
+        return limited_page_of(client, id, outline, index).await;
+    }
     let mut page = outline.open_page(index);
     if page.is_none() {
         let answer = client.event_trail(id, Some(index as u64)).await.ok();
         page = answer.and_then(|answer| Some(Page { index, bytes: answer.encoded? }));
     }
     check(outline, page)
+}
+
+/// The events of a page that a limited certificate may see. The guard node has verified the page.
+async fn limited_page_of(
+    client: &OperatorClient,
+    id: u64,
+    outline: &Outline,
+    index: usize,
+) -> Result<Vec<(Link, Event)>, PageError> {
+    let answer = client.event_trail(id, Some(index as u64)).await.map_err(|_| PageError::Absent)?;
+    let bytes = answer.encoded.ok_or(PageError::Absent)?;
+    let mut events: Vec<(Link, Event)> = events::from_bytes(&bytes).ok_or(PageError::Damaged)?;
+
+    // The open page has grown since the head was read.
+    events.retain(|(link, _)| link.number <= outline.open.end.number);
+    Ok(events)
 }
 
 fn check(outline: &Outline, page: Option<Page>) -> Result<Vec<(Link, Event)>, PageError> {

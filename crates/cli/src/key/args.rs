@@ -58,7 +58,7 @@ pub(crate) enum KeyCommand {
     /// Stop a key permanently
     Retire(KeyRetireArgs),
     /// Remove a key that never signed here, to add it again with other settings
-    Remove(KeyRetireArgs),
+    Remove(KeyRemoveArgs),
     /// Let a quarantined key sign again after a restore
     LiftQuarantine(KeyLiftArgs),
     /// Raise the watermark of a key to what it signed elsewhere
@@ -242,6 +242,17 @@ pub(crate) struct KeyReasonArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct KeyRetireArgs {
+    #[command(flatten)]
+    pub(crate) key: KeyReasonArgs,
+    /// Retire the key although its validator is in the validator set, and will miss every block
+    #[arg(long)]
+    pub(crate) even_if_in_set: bool,
+    #[command(flatten)]
+    pub(crate) confirm: ConfirmArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct KeyRemoveArgs {
     #[command(flatten)]
     pub(crate) key: KeyReasonArgs,
     #[command(flatten)]

@@ -3,7 +3,10 @@
 
 use crate::error::{CliError, codes};
 use crate::failover::{epoch_of, holder_of};
-use crate::key::args::{KeyPolicyArgs, KeyReasonArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags};
+use crate::key::args::{
+    KeyPolicyArgs, KeyReasonArgs, KeyRemoveArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags,
+};
+use crate::key::in_set;
 use crate::key::signer_names::unknown_signers;
 use crate::operator::{check_signers, connect, read_key, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
@@ -84,7 +87,9 @@ pub(crate) async fn state_after(client: &OperatorClient, name: &str) -> String {
     read_after(client, name).await.map_or_else(|| "changed".to_owned(), |after| after.state)
 }
 
-pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {
+pub(crate) async fn retire(
+    KeyRetireArgs { key: args, even_if_in_set, confirm }: &KeyRetireArgs,
+) -> Result<(), CliError> {
     let (client, key) = args.read().await?;
     if let Some(holder) = signing_holder(&key) {
         let problem = format!(
@@ -94,6 +99,7 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
         return Err(CliError::new(&codes::NOT_POSSIBLE, problem));
     }
     if KeyState::from(&key) != KeyState::Retired {
+        in_set::check(&client, &key, *even_if_in_set).await?;
         confirm.confirm(&format!(
             "Retire key {}: it never signs again in this cluster. To stop it temporarily, use `interlock key freeze`.",
             args.name
@@ -108,7 +114,7 @@ fn signing_holder(key: &v1::Key) -> Option<&v1::Holder> {
     holder_of(key).filter(|_| KeyState::from(key).signs_now())
 }
 
-pub(crate) async fn remove(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {
+pub(crate) async fn remove(KeyRemoveArgs { key: args, confirm }: &KeyRemoveArgs) -> Result<(), CliError> {
     let (client, key) = args.read().await?;
     confirm.confirm(&format!(
         "Remove key {}: the guard cluster deletes its signing history. If you add the key again, you must give this history.",

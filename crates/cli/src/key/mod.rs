@@ -8,6 +8,7 @@ pub(crate) mod change;
 mod check_stopped;
 mod explain;
 mod future;
+pub(crate) mod in_set;
 mod lift_quarantine;
 mod placement_view;
 mod read_validator;

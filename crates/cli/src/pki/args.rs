@@ -2,6 +2,7 @@
 
 use crate::output::OutputFormat;
 use clap::{ArgGroup, Args, Subcommand};
+use interlock_core::KeyPattern;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -48,6 +49,9 @@ pub(crate) struct PkiIssueArgs {
     /// Name of the owner; for a node, its ID
     #[arg(long)]
     pub(crate) name: String,
+    /// Limit an operator or viewer to this key; `*` stands for any text. Repeat it for more keys [default: all keys]
+    #[arg(long = "key", value_name = "PATTERN")]
+    pub(crate) keys: Vec<KeyPattern>,
     /// How long the certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) valid_days: u32,
@@ -69,6 +73,9 @@ pub(crate) struct PkiRenewArgs {
     /// Renew every certificate in the directory that is not revoked, and show where to copy each one
     #[arg(long, conflicts_with_all = ["role", "name"])]
     pub(crate) all: bool,
+    /// Limit the new certificate to these keys, as in `pki issue` [default: the limit of the old certificate]
+    #[arg(long = "key", value_name = "PATTERN", conflicts_with = "all")]
+    pub(crate) keys: Vec<KeyPattern>,
     /// How long the new certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) valid_days: u32,

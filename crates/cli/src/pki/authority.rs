@@ -8,7 +8,7 @@ use interlock_proto::Identity;
 use interlock_tls::{certificates_in, is_issued_by};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
+    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
 };
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
@@ -64,6 +64,9 @@ pub(crate) fn make_certificate(
 ) -> Result<(String, String), PkiError> {
     let issuer = read_authority(directory)?;
     let mut parameters = CertificateParams::new(vec![identity.dns_name()])?;
+    for uri in identity.uri_names() {
+        parameters.subject_alt_names.push(SanType::URI(uri.try_into()?));
+    }
     set_subject_and_time(&mut parameters, &identity.name, valid_days);
     parameters.use_authority_key_identifier_extension = true;
     parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];

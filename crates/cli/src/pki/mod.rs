@@ -13,6 +13,7 @@ use crate::new_files::NewFileError;
 use crate::output::{self, OutputFormat};
 use args::{PkiCommand, PkiIssueArgs};
 use interlock_command::error::codes::{self, Code};
+use interlock_core::KeyPattern;
 use interlock_proto::{Identity, IdentityError, Role};
 use serde::Serialize;
 use std::io;
@@ -80,6 +81,8 @@ struct MadeView {
     key: String,
     /// `<name>.<role>.interlock`; null for a CA.
     owner: Option<String>,
+    /// The patterns of a limited certificate; null: no limit.
+    keys: Option<Vec<String>>,
     serial: String,
     fingerprint: String,
     /// Seconds since 1970.
@@ -98,6 +101,7 @@ impl MadeView {
             made: true,
             certificate: path.display().to_string(),
             key: path.with_extension("key").display().to_string(),
+            keys: facts.owner.as_ref().ok().and_then(Identity::patterns),
             owner: facts.owner.ok().map(|owner| owner.dns_name()),
             serial: facts.serial,
             fingerprint: facts.fingerprint,
@@ -129,10 +133,22 @@ fn init(dir: &Path, valid_days: u32, format: OutputFormat) -> Result<(), CliErro
 }
 
 fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
-    let identity = parse_identity(&args.role, &args.name)?;
+    let identity = with_limit(parse_identity(&args.role, &args.name)?, &args.keys)?;
     let certificate = issue_certificate(&args.dir, &identity, args.valid_days)?;
-    output::note(&format!("created {} for {}", certificate.display(), identity.dns_name()));
+    output::note(&format!("created {} for {}", certificate.display(), describe(&identity)));
     output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
+}
+
+/// Without `--key`, the identity keeps the limit that it has.
+fn with_limit(identity: Identity, keys: &[KeyPattern]) -> Result<Identity, PkiError> {
+    if keys.is_empty() { Ok(identity) } else { Ok(identity.limited_to(keys.to_vec())?) }
+}
+
+fn describe(identity: &Identity) -> String {
+    match identity.patterns() {
+        Some(patterns) => format!("{}, with the keys {}", identity.dns_name(), patterns.join(", ")),
+        None => identity.dns_name(),
+    }
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], PkiError> {

@@ -9,7 +9,7 @@ use crate::output;
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file, write_pair};
 use crate::pki::show::{all_of, certificates_of, revoked_of};
-use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity};
+use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity, with_limit};
 use crate::script::{Script, Task};
 use interlock_core::text::word;
 use interlock_proto::{Identity, Role};
@@ -44,7 +44,7 @@ pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
         output::note(&format!(
             "created {} for {}; install it with its key in place of the old files; no restart is necessary",
             view.certificate,
-            identity.dns_name()
+            output::cell(view.owner.as_ref())
         ));
         output::note(&format!("the old certificate is still valid; it is now {kept}"));
     }
@@ -100,7 +100,7 @@ fn write_script(directory: &Path, owners: &[String]) -> Result<(), CliError> {
 }
 
 /// Where an installation by the guide has the files of this owner.
-fn place_of(Identity { name, role }: &Identity) -> String {
+fn place_of(Identity { name, role, .. }: &Identity) -> String {
     match role {
         Role::Node => format!("/etc/interlock on guard node {name}"),
         Role::Signer => format!("/etc/interlock on signer {name}"),
@@ -119,15 +119,21 @@ fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliEr
         what: format!("of {identity} ({stem}.pem)"),
     })?;
     let old = MadeView::read(&path)?;
+
+    // A limit that cannot be read must not become a certificate for all keys.
+    let old_owner = first_facts(&path)?.owner.map_err(|error| PkiError::unreadable(&path, error))?;
+    let owner = with_limit(Identity { keys: old_owner.keys.clone(), ..identity.clone() }, &args.keys)?;
+
     let left = (old.expires_at - OffsetDateTime::now_utc().unix_timestamp()).div_euclid(DAY_SECONDS);
     if let Some(within) = args.within_days
         && left > i64::from(within)
+        && owner.keys == old_owner.keys
         && !is_revoked(dir, &old.serial)?
     {
         output::note(&format!("{} is valid for {left} more days: nothing changed", path.display()));
         return Ok(MadeView { made: false, ..old });
     }
-    let (certificate, key) = make_certificate(dir, identity, args.valid_days)?;
+    let (certificate, key) = make_certificate(dir, &owner, args.valid_days)?;
     let kept = dir.join(format!("{stem}.{}.pem", old.serial));
     let files = [
         NewFile { path: kept.clone(), mode: 0o644, text: &old_text },
@@ -224,7 +230,8 @@ fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError>
     let (role, name) = (args.role.as_deref().unwrap_or_default(), args.name.as_deref().unwrap_or_default());
     let identity = parse_identity(role, name)?;
     let all = all_in(&args.dir)?.into_iter().map(|(_, facts)| facts);
-    let theirs = all.filter(|facts| facts.owner.as_ref().is_ok_and(|owner| *owner == identity));
+    let is_theirs = |owner: &Identity| owner.role == identity.role && owner.name == identity.name;
+    let theirs = all.filter(|facts| facts.owner.as_ref().is_ok_and(is_theirs));
     let serials: BTreeSet<String> = theirs.map(|facts| facts.serial).collect();
     if serials.is_empty() {
         let what = format!("of {identity}");

@@ -5,6 +5,7 @@ use crate::output::{self, OutputFormat, table};
 use crate::pki::authority::read_file;
 use crate::pki::renew::all_in;
 use crate::pki::{DAY_SECONDS, PkiError};
+use interlock_proto::Identity;
 use interlock_tls::{
     CertificateFacts, Expiry, Of, Urgency, certificates_in, facts_of, revoked_in, unix_seconds,
 };
@@ -18,6 +19,8 @@ struct CertificateView {
     file: String,
     /// `<name>.<role>.interlock`; absent for a CA, and for a certificate without such a name.
     owner: Option<String>,
+    /// The patterns of a limited certificate; null: no limit.
+    keys: Option<Vec<String>>,
     subject: String,
     state: &'static str,
     expires_at: i64,
@@ -34,12 +37,16 @@ pub(crate) fn show(dir: Option<&Path>, cert: Option<&Path>, format: OutputFormat
     };
     let now = unix_seconds(SystemTime::now());
     let views: Vec<_> = found.into_iter().map(|(path, facts)| view(&path, facts, &revoked, now)).collect();
-    let rows =
-        views.iter().map(|CertificateView { file, owner, subject, state, days_left, serial, .. }| {
+    let rows = views.iter().map(
+        |CertificateView { file, owner, keys, subject, state, days_left, serial, .. }| {
             let owner = owner.as_ref().unwrap_or(subject);
-            [file.as_str(), owner, state, &days_left.to_string(), serial].map(str::to_owned)
-        });
-    output::show(format, &views, |_| table(["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL"], rows))
+            let keys = output::cell(keys.as_ref().map(|keys| keys.join(",")));
+            [file.as_str(), owner, state, &days_left.to_string(), serial, &keys].map(str::to_owned)
+        },
+    );
+    output::show(format, &views, |_| {
+        table(["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL", "ONLY KEYS"], rows)
+    })
 }
 
 pub(super) fn certificates_of(path: &Path) -> Result<Vec<Vec<u8>>, PkiError> {
@@ -69,6 +76,7 @@ fn view(path: &Path, facts: CertificateFacts, revoked: &BTreeSet<String>, now: i
     };
     CertificateView {
         file: path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned(),
+        keys: facts.owner.as_ref().ok().and_then(Identity::patterns),
         owner: facts.owner.ok().map(|owner| owner.dns_name()),
         subject: facts.subject,
         state,

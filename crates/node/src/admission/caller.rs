@@ -8,6 +8,8 @@ use interlock_core::SignerId;
 use interlock_proto::{Identity, Role};
 use tonic::{Request, Status};
 
+pub(crate) const WHOLE_CLUSTER: &str = "this request is about the whole guard cluster";
+
 /// Returns the caller of a connection, if its role is one of `allowed`.
 pub(crate) fn allowed(info: Option<&CallerInfo>, allowed: &[Role]) -> Result<Identity, Status> {
     let info =
@@ -26,8 +28,18 @@ pub(crate) fn allowed(info: Option<&CallerInfo>, allowed: &[Role]) -> Result<Ide
     )))
 }
 
+/// Refuses a certificate that is limited to keys. So a call is closed to teams until `service::team` decides about it.
 pub(crate) fn caller<T>(request: &Request<T>, roles: &[Role]) -> Result<Identity, Status> {
-    allowed(request.extensions().get(), roles)
+    let who = allowed(request.extensions().get(), roles)?;
+    if who.is_limited() {
+        return Err(beyond_limit(&who, WHOLE_CLUSTER));
+    }
+    Ok(who)
+}
+
+pub(crate) fn beyond_limit(who: &Identity, why: &str) -> Status {
+    let patterns = who.patterns().unwrap_or_default().join(", ");
+    Status::permission_denied(format!("{who} is limited to the keys {patterns}: {why}"))
 }
 
 pub(crate) fn calling_signer<T>(request: &Request<T>) -> Result<SignerId, Status> {

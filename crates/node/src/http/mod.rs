@@ -1,5 +1,6 @@
 //! The HTTP ports. Over plain HTTP, any caller may read the health. Metrics and status page are for this machine and
-//! for callers with the token. Over TLS, operators and viewers may read everything, and other callers nothing.
+//! for callers with the token. Over TLS, operators and viewers may read what their certificates include, and other
+//! callers nothing.
 //!
 //! No request can change anything. The public part contains no data of keys.
 
@@ -11,11 +12,12 @@ mod visitor;
 pub use help::set_help_pages;
 
 use crate::admission::Port;
+use crate::admission::caller::{WHOLE_CLUSTER, beyond_limit};
 use crate::status_page::{Scraped, StatusPage};
 use axum::extract::{RawQuery, State};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Router, middleware};
 use interlock_health::{node_probe, render};
@@ -26,7 +28,7 @@ use secure::Secure;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use visitor::{Reader, Visitor, readers_only};
+use visitor::{Reader, Visitor, forbidden, readers_only};
 
 /// What all HTTP requests share.
 pub(crate) struct Site {
@@ -78,6 +80,9 @@ async fn readyz(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> (St
     ready(render(&checks, is_verbose(query.as_deref())))
 }
 
-async fn show_metrics(Reader(site): Reader) -> impl IntoResponse {
-    ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], site.scraped.page().await)
+async fn show_metrics(Reader(site, limited): Reader) -> Response {
+    if let Some(who) = limited {
+        return forbidden(beyond_limit(&who, WHOLE_CLUSTER).message().to_owned());
+    }
+    ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], site.scraped.page().await).into_response()
 }

@@ -47,15 +47,17 @@ pub(super) fn routes(mut router: Router<Arc<Site>>) -> Router<Arc<Site>> {
     router.route("/page/overview", get(show_overview)).route("/page/keys", get(show_keys))
 }
 
-async fn show_overview(Reader(site): Reader) -> Response {
+async fn show_overview(Reader(site, limited): Reader) -> Response {
     let Ok(_slot) = site.answer_slots.try_acquire() else { return busy() };
-    json(overview(&site.scraped, &site.status_page).await)
+    json(overview(&site.scraped, &site.status_page, limited).await)
 }
 
-async fn show_keys(Reader(site): Reader, RawQuery(query): RawQuery) -> Response {
+async fn show_keys(Reader(site, limited): Reader, RawQuery(query): RawQuery) -> Response {
     let Ok(_slot) = site.answer_slots.try_acquire() else { return busy() };
     match parse_key_query(query.as_deref().unwrap_or_default()) {
-        Some((filter, page)) => json(key_page(&site.status_page, &site.scraped.shared, filter, page).await),
+        Some((filter, page)) => {
+            json(key_page(&site.status_page, &site.scraped.shared, Filter { limited, ..filter }, page).await)
+        }
         None => {
             let text = "page, opened: a number from 0; text: at most 128 bytes of UTF-8\n";
             (StatusCode::BAD_REQUEST, text).into_response()

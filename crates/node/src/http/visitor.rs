@@ -13,7 +13,7 @@ use axum::http::{Extensions, StatusCode, request::Parts};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::serve::IncomingStream;
-use interlock_proto::Role;
+use interlock_proto::{Identity, Role};
 use interlock_telemetry::http::{Bounded, may_read};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,7 +40,8 @@ impl Connected<IncomingStream<'_, Secure>> for Visitor {
 }
 
 /// The site, for a caller that may read data about keys, signers and heights. Other callers do not reach the handler.
-pub(super) struct Reader(pub(super) Arc<Site>);
+/// The identity is that of a certificate that is limited to keys.
+pub(super) struct Reader(pub(super) Arc<Site>, pub(super) Option<Identity>);
 
 impl FromRequestParts<Arc<Site>> for Reader {
     type Rejection = Response;
@@ -48,31 +49,33 @@ impl FromRequestParts<Arc<Site>> for Reader {
     async fn from_request_parts(request: &mut Parts, site: &Arc<Site>) -> Result<Self, Response> {
         let checked = match request.extensions.get() {
             Some(ConnectInfo(Visitor::Plain(from))) => {
-                may_read(from.ip(), &request.headers, site.token.as_ref()).map_err(str::to_owned)
+                may_read(from.ip(), &request.headers, site.token.as_ref())
+                    .map(|()| None)
+                    .map_err(str::to_owned)
             }
-            _ => check_certificate(&request.extensions),
+            _ => check_certificate(&request.extensions).map(|who| who.is_limited().then_some(who)),
         };
-        checked.map(|()| Self(Arc::clone(site))).map_err(forbidden)
+        checked.map(|limited| Self(Arc::clone(site), limited)).map_err(forbidden)
     }
 }
 
 /// Checks that the caller has the certificate of an operator or a viewer.
-fn check_certificate(request: &Extensions) -> Result<(), String> {
+fn check_certificate(request: &Extensions) -> Result<Identity, String> {
     let info = match request.get() {
         Some(ConnectInfo(Visitor::Tls(info))) => Some(&**info),
         _ => None,
     };
-    allowed(info, READ).map(drop).map_err(|status| status.message().to_owned())
+    allowed(info, READ).map_err(|status| status.message().to_owned())
 }
 
 /// The layer over all paths of the TLS port. Callers with another role can read nothing, not even the health.
 pub(super) async fn readers_only(request: Request, next: Next) -> Response {
     match check_certificate(request.extensions()) {
-        Ok(()) => next.run(request).await,
+        Ok(_) => next.run(request).await,
         Err(why) => forbidden(why),
     }
 }
 
-fn forbidden(why: String) -> Response {
+pub(super) fn forbidden(why: String) -> Response {
     (StatusCode::FORBIDDEN, why + "\n").into_response()
 }

@@ -2,6 +2,7 @@
 //! signers would look like a cluster without signers.
 
 use crate::cluster::Cluster;
+use crate::service::Team;
 use crate::sessions::{KEYS_AT_ONCE, Table};
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
 use interlock_proto::v1;
@@ -13,11 +14,18 @@ const KEYS_NAMED: usize = 16;
 const SIGNERS_MAX: usize = 1_000;
 
 /// Returns the signers without a session. It reads all keys in small steps, because `apply` waits for each step.
-pub(super) fn disconnected(cluster: &Cluster, sessions: &Table) -> Vec<v1::DisconnectedSigner> {
+pub(super) fn disconnected(
+    cluster: &Cluster,
+    sessions: &Table,
+    team: Option<&Team>,
+) -> Vec<v1::DisconnectedSigner> {
     let open = sessions.iter().filter(|(_, session)| session.closed_at.is_none());
     let connected: BTreeSet<&SignerId> = open.map(|(holder, _)| &holder.signer).collect();
     let leads = cluster.raft.is_leader();
-    let keys: Vec<KeyId> = cluster.state.read(|applied| applied.state.keys().map(|(key, _)| key).collect());
+    let keys: Vec<KeyId> = match team {
+        Some(team) => team.keys.iter().copied().collect(),
+        None => cluster.state.read(|applied| applied.state.keys().map(|(key, _)| key).collect()),
+    };
     let mut missing = BTreeMap::new();
     for some in keys.chunks(KEYS_AT_ONCE) {
         cluster.state.read(|applied| {

@@ -9,7 +9,7 @@ use crate::service::many::{self, Step};
 use interlock_core::events::Act;
 use interlock_core::{Action, Command, Denial, KeyId, KeyState, Reason, Rule, State, Verdict};
 use interlock_host::Mutex;
-use interlock_proto::{Identity, freeze_note, key_id, v1};
+use interlock_proto::{EXPORT_OF_KEY, Identity, freeze_note, key_id, v1};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -19,8 +19,11 @@ const SAME_EXPORT: Duration = Duration::from_secs(60);
 /// In that time, only so many events name their key.
 const NAMED_MAX: usize = 100;
 
+/// The caller, what it exported, and the version of that key. `key retire` looks for an export after the last change.
+type Export = (String, String, Option<u64>);
+
 #[derive(Default)]
-pub(super) struct RecentExports(Mutex<BTreeMap<(String, String), Instant>>);
+pub(super) struct RecentExports(Mutex<BTreeMap<Export, Instant>>);
 
 impl RecentExports {
     pub(super) async fn note(
@@ -32,13 +35,14 @@ impl RecentExports {
         self.0.lock().retain(|_, at| at.elapsed() < SAME_EXPORT);
         let key =
             request.key_id.as_deref().map(key_id).transpose()?.filter(|_| self.0.lock().len() < NAMED_MAX);
-        let what = match shared.state.read(|applied| Some(applied.state.key(key?)?.name.clone())) {
+        let record = shared.state.read(|applied| applied.state.key(key?).cloned());
+        let what = match &record {
             _ if !request.of_histories => "the audit trail".to_owned(),
-            Some(name) => format!("the signing history of key {name}"),
+            Some(record) => format!("{EXPORT_OF_KEY}{}", record.name),
             None => "signing histories".to_owned(),
         };
 
-        let export = (who.to_string(), what);
+        let export = (who.to_string(), what, record.map(|record| record.version));
         if !self.0.lock().contains_key(&export) {
             shared.proposer.note_act(who, Act::Export, &export.1).await.map_err(no_verdict)?;
             self.0.lock().insert(export, Instant::now());

@@ -1,6 +1,6 @@
 //! The calls of signers.
 
-use crate::admission::caller::{caller, calling_signer};
+use crate::admission::caller::calling_signer;
 use crate::service::answer::{Reply, changed, no_verdict, unexpected_verdict};
 use crate::service::keys_page::with_evidence;
 use crate::service::session::{self, SessionStream};
@@ -147,7 +147,9 @@ impl Guard for GuardService {
     }
 
     async fn get_key(&self, request: Request<v1::GetKeyRequest>) -> Reply<v1::GetKeyResponse> {
-        let who = caller(&request, &[Role::Signer, Role::Operator, Role::Viewer])?;
+        let who =
+            super::team::admit(&self.shared.cluster, &request, &[Role::Signer, Role::Operator, Role::Viewer])
+                .await?;
         let (key, record) = operator::find_key(&self.shared, request.get_ref()).await?;
         if who.role == Role::Signer && !record.signers.iter().any(|signer| signer.as_str() == who.name) {
             let (key, signer) = (word(&record.name), &who.name);
@@ -158,7 +160,7 @@ impl Guard for GuardService {
         Ok(Response::new(v1::GetKeyResponse {
             cluster_id: self.shared.local.cluster.0.to_vec(),
             key: Some(self.shared.state.read(|applied| with_evidence(&applied.state, key, &record))),
-            automation: Some(self.shared.automation()),
+            automation: Some(super::team::automation(&self.shared.cluster, &who).await),
         }))
     }
 }

@@ -148,7 +148,7 @@ async fn the_status_shows_each_value_of_a_heartbeat() {
             ..health(key)
         };
         session.beat(vec![said.clone()]).await;
-        assert_eq!(super::status::status(&node, None, false).signers[0].keys, [said]);
+        assert_eq!(super::status::status(&node, None, false, None).signers[0].keys, [said]);
     }
 }
 

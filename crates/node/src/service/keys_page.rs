@@ -6,11 +6,15 @@ use interlock_proto::{claim_to_wire, encoded_bytes, key_to_wire, v1};
 /// Size of the keys in one answer, in bytes. The last key may exceed it. It is far below the message limit.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
 
-/// Sets only `keys` and `more`.
-pub(super) fn page(state: &State, after: Option<KeyId>) -> v1::ListKeysResponse {
+/// Sets only `keys` and `more`. `is_shown` gets the name of a key.
+pub(super) fn page(
+    state: &State,
+    after: Option<KeyId>,
+    is_shown: impl Fn(&str) -> bool,
+) -> v1::ListKeysResponse {
     let mut page = v1::ListKeysResponse::default();
     let mut bytes = 0;
-    for (key, record) in state.keys_after(after) {
+    for (key, record) in state.keys_after(after).filter(|(_, record)| is_shown(record.name.as_str())) {
         if bytes >= PAGE_BYTES_MAX {
             page.more = true;
             break;
@@ -65,7 +69,7 @@ mod tests {
         let state = state();
         let (mut after, mut seen, mut pages) = (None, Vec::new(), 0);
         loop {
-            let page = page(&state, after);
+            let page = page(&state, after, |_| true);
             let bytes: usize = page.keys.iter().map(encoded_bytes).sum();
             assert!(bytes < PAGE_BYTES_MAX + 4096, "{bytes}");
             seen.extend(page.keys.iter().map(|key| key.key_id.clone()));
@@ -82,7 +86,7 @@ mod tests {
 
     #[test]
     fn behind_the_last_key_there_is_nothing() {
-        let page = page(&state(), Some(KeyId([0xff; 32])));
+        let page = page(&state(), Some(KeyId([0xff; 32])), |_| true);
         assert!(page.keys.is_empty() && !page.more);
     }
 }

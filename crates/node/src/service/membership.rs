@@ -9,6 +9,7 @@ use crate::raft::PeerAsker;
 use crate::service::answer::Reply;
 use crate::service::change_members::{retry, step};
 use crate::service::outlet::{EventSender, Events};
+use crate::service::team::admit;
 use crate::stopping::stopped;
 use interlock_core::book::{Book, RULES_WITH_REPORTS};
 use interlock_core::events::Act;
@@ -178,7 +179,7 @@ impl Membership for MembershipService {
         &self,
         request: Request<v1::WatchMembersRequest>,
     ) -> Reply<Self::WatchMembersStream> {
-        caller(&request, &[Role::Signer, Role::Operator, Role::Viewer, Role::Backup])?;
+        admit(&self.cluster, &request, &[Role::Signer, Role::Operator, Role::Viewer, Role::Backup]).await?;
         let (events, out) = EventSender::new(1);
         let (gone, stopped) = (events.gone(), stopped(self.stopping.clone()));
         let sending = send_members(Arc::clone(&self.cluster), events);
@@ -189,7 +190,7 @@ impl Membership for MembershipService {
     }
 
     async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
-        let who = caller(&request, &[Role::Node, Role::Operator, Role::Viewer])?;
+        let who = admit(&self.cluster, &request, &[Role::Node, Role::Operator, Role::Viewer]).await?;
         if who.node_id().is_some_and(|id| self.asker.peers.is_removed(id)) {
             return Err(Status::permission_denied(format!("{who} was removed from this cluster")));
         }

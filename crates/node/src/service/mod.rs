@@ -33,6 +33,7 @@ mod session;
 mod signer_support;
 mod split_keys;
 mod status;
+mod team;
 mod unary;
 mod witness;
 
@@ -53,6 +54,7 @@ pub(crate) use membership::MembershipService;
 pub(crate) use operator::OperatorService;
 pub(crate) use peer::PeerService;
 pub(crate) use rules::{raise_once, raise_to};
+pub(crate) use team::Team;
 
 use crate::cluster::Cluster;
 use crate::config::Failover;

@@ -8,6 +8,7 @@ use crate::service::answer::{Reply, internal, no_verdict};
 use crate::service::keys::{self, KeyChange};
 use crate::service::keys_page::{page, with_evidence};
 use crate::service::many::Step;
+use crate::service::team::{self, Targets, Team};
 use crate::service::{condition, many, signer_support};
 use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::command::OldCluster;
@@ -40,8 +41,12 @@ impl OperatorService {
         }
     }
 
-    async fn change<T: KeyChange>(&self, request: Request<T>) -> Reply<v1::ChangeResponse> {
-        let who = caller(&request, CHANGE)?;
+    async fn admit(&self, request: &Request<impl Targets>, roles: &[Role]) -> Result<Identity, Status> {
+        team::admit(&self.shared.cluster, request, roles).await
+    }
+
+    async fn change<T: KeyChange + Targets>(&self, request: Request<T>) -> Reply<v1::ChangeResponse> {
+        let who = self.admit(&request, CHANGE).await?;
         self.propose(request.get_ref().parse(&who, self.shared.local.cluster)?).await
     }
 
@@ -100,7 +105,7 @@ impl OperatorService {
         request: Request<v1::FreezeKeyRequest>,
         action: fn(u64, Reason) -> Action,
     ) -> Reply<v1::ChangeResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         self.propose(keys::state_change(request.get_ref(), &who, self.shared.local.cluster, action)?).await
     }
 
@@ -109,7 +114,7 @@ impl OperatorService {
         request: Request<v1::FreezeKeysRequest>,
         action: fn(u64, Reason) -> Action,
     ) -> Reply<v1::ChangesResponse> {
-        let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
+        let (who, cluster) = (self.admit(&request, CHANGE).await?, self.shared.local.cluster);
         let command = |key: &v1::FreezeKeyRequest| keys::state_change(key, &who, cluster, action);
         let commands = many::parse(&request.get_ref().keys, command)?;
         many::propose(&self.shared, commands).await.map(Response::new)
@@ -171,7 +176,7 @@ pub(super) fn find_applied(
 #[tonic::async_trait]
 impl Operator for OperatorService {
     async fn add_key(&self, request: Request<v1::AddKeyRequest>) -> Reply<v1::ChangeResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         let command = self.add_key_command(request.get_ref(), &who)?;
         signer_support::check(&self.shared, &command)?;
         let key = command.key;
@@ -180,7 +185,7 @@ impl Operator for OperatorService {
     }
 
     async fn add_keys(&self, request: Request<v1::AddKeysRequest>) -> Reply<v1::ChangesResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         let v1::AddKeysRequest { keys, shared } = request.into_inner();
         let mut commands = many::parse(&keys, |add| self.add_key_command(add, &who))?;
         if shared {
@@ -193,7 +198,7 @@ impl Operator for OperatorService {
         &self,
         request: Request<v1::RemovedVersionsRequest>,
     ) -> Reply<v1::RemovedVersionsResponse> {
-        let who = caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let add = |add: &v1::AddKeyRequest| add.parse(&who, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().keys, add)?;
         self.shared.linearizable().await?;
@@ -205,7 +210,7 @@ impl Operator for OperatorService {
     }
 
     async fn import_claims(&self, request: Request<v1::ImportClaimsRequest>) -> Reply<v1::ChangesResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         let import = |import: &v1::ImportClaimRequest| import.parse(&who, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().claims, import)?;
         many::propose(&self.shared, commands).await.map(Response::new)
@@ -222,31 +227,33 @@ impl Operator for OperatorService {
     }
 
     async fn list_keys(&self, request: Request<v1::ListKeysRequest>) -> Reply<v1::ListKeysResponse> {
-        caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let after = request.get_ref().after_key_id.as_deref().map(key_id).transpose()?;
         self.shared.linearizable().await?;
-        let mut page = self.shared.state.read(|applied| page(&applied.state, after));
+        let mut page = self.shared.state.read(|applied| page(&applied.state, after, |name| who.covers(name)));
         condition::add_troubles(&self.shared, &mut page.keys).await;
         page.cluster_id = self.shared.local.cluster.0.to_vec();
-        page.automation = Some(self.shared.automation());
+        page.automation = Some(team::automation(&self.shared.cluster, &who).await);
         Ok(Response::new(page))
     }
 
     async fn show_key(&self, request: Request<v1::GetKeyRequest>) -> Reply<v1::GetKeyResponse> {
-        caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let (key, record) = find_key(&self.shared, request.get_ref()).await?;
         let cluster_id = self.shared.local.cluster.0.to_vec();
         let placement = super::candidates::placement(&self.shared, key, &record);
         let mut key = self.shared.state.read(|applied| with_evidence(&applied.state, key, &record));
         key.placement = placement;
         condition::add_troubles(&self.shared, std::slice::from_mut(&mut key)).await;
-        let automation = Some(self.shared.automation());
+        let automation = Some(team::automation(&self.shared.cluster, &who).await);
         Ok(Response::new(v1::GetKeyResponse { cluster_id, key: Some(key), automation }))
     }
 
     async fn explain_key(&self, request: Request<v1::ExplainKeyRequest>) -> Reply<v1::ExplainKeyResponse> {
-        caller(&request, READ)?;
-        super::explain::explain(&self.shared, request.get_ref()).await.map(Response::new)
+        let who = self.admit(&request, READ).await?;
+        let mut answer = super::explain::explain(&self.shared, request.get_ref()).await?;
+        answer.automation = Some(team::automation(&self.shared.cluster, &who).await);
+        Ok(Response::new(answer))
     }
 
     async fn freeze_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
@@ -260,52 +267,70 @@ impl Operator for OperatorService {
     }
 
     async fn failover(&self, request: Request<v1::FailoverRequest>) -> Reply<v1::FailoverResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         super::failover::failover(&self.shared, &who, request.get_ref()).await.map(Response::new)
     }
 
     async fn node_status(&self, request: Request<v1::NodeStatusRequest>) -> Reply<v1::NodeStatusResponse> {
-        caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let shared = Arc::clone(&self.shared);
         let v1::NodeStatusRequest { with_health, brief } = *request.get_ref();
-        let health = if with_health { Some(shared.health.look().await) } else { None };
+        let team = Team::of(&shared.cluster, &who).await;
+        let health =
+            if with_health { Some(super::status::health(&shared, team.as_ref()).await) } else { None };
         let leader = shared.present_leader().await;
         // The status names every key of every session, so this takes long.
-        let status = interlock_host::blocking(move || super::status::status(&shared, leader, brief)).await;
+        let status =
+            interlock_host::blocking(move || super::status::status(&shared, leader, brief, team.as_ref()))
+                .await;
         let status = status.map_err(internal)?;
-        let health = health.as_deref().map(super::status::health_to_wire);
-        Ok(Response::new(v1::NodeStatusResponse { health, ..status }))
+        let automation = Some(team::automation(&self.shared.cluster, &who).await);
+        Ok(Response::new(v1::NodeStatusResponse { health, automation, ..status }))
     }
 
     async fn audit_tail(&self, request: Request<v1::AuditTailRequest>) -> Reply<v1::AuditTailResponse> {
-        caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
-        let records = super::audit::newest(&self.shared.audit, request.count as usize, key).await?;
+        let count = request.count as usize;
+        let records = match Team::of(&self.shared.cluster, &who).await {
+            Some(team) if key.is_none() => {
+                super::audit::newest_of_team(&self.shared.audit, count, &team).await?
+            }
+            _ => super::audit::newest(&self.shared.audit, count, key).await?,
+        };
         let records = records.iter().map(encoded_record_to_wire).collect();
         Ok(Response::new(v1::AuditTailResponse { records }))
     }
 
     async fn audit_page(&self, request: Request<v1::AuditPageRequest>) -> Reply<v1::AuditPageResponse> {
-        caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
         let from = LogPosition { log_index: request.from_log_index, item: request.from_item };
-        Ok(Response::new(super::audit::page(&self.shared.audit, from, request.count as usize, key).await?))
+        let mut page = super::audit::page(&self.shared.audit, from, request.count as usize, key).await?;
+        if let Some(team) = Team::of(&self.shared.cluster, &who).await {
+            page.records.retain(|record| team.has_key(&record.key_id));
+        }
+        Ok(Response::new(page))
     }
 
     async fn event_trail(&self, request: Request<v1::EventTrailRequest>) -> Reply<v1::EventTrailResponse> {
-        caller(&request, &[Role::Operator, Role::Viewer, Role::Backup])?;
-        super::audit::event_trail(&self.shared, request.get_ref().page).await.map(Response::new)
+        let who = self.admit(&request, &[Role::Operator, Role::Viewer, Role::Backup]).await?;
+        let page = request.get_ref().page;
+        Ok(Response::new(match Team::of(&self.shared.cluster, &who).await {
+            Some(team) => super::audit::event_trail_of_team(&self.shared, page, team).await?,
+            None => super::audit::event_trail(&self.shared, page).await?,
+        }))
     }
 
     async fn note_export(&self, request: Request<v1::NoteExportRequest>) -> Reply<v1::NoteExportResponse> {
-        self.exports.note(&self.shared, &caller(&request, READ)?, request.get_ref()).await?;
+        self.exports.note(&self.shared, &self.admit(&request, READ).await?, request.get_ref()).await?;
         Ok(Response::new(v1::NoteExportResponse {}))
     }
 
     async fn set_policy(&self, request: Request<v1::SetPolicyRequest>) -> Reply<v1::ChangeResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         self.propose(self.set_policy_command(request.get_ref(), &who)?).await
     }
 
@@ -325,7 +350,8 @@ impl Operator for OperatorService {
         &self,
         request: Request<v1::LiftQuarantineRequest>,
     ) -> Reply<v1::ChangeResponse> {
-        let command = request.get_ref().parse(&caller(&request, CHANGE)?, self.shared.local.cluster)?;
+        let command =
+            request.get_ref().parse(&self.admit(&request, CHANGE).await?, self.shared.local.cluster)?;
         self.shared.linearizable().await?;
         match self.lift_step(request.get_ref(), command) {
             Step::Propose(command) => self.propose(*command).await,
@@ -337,7 +363,7 @@ impl Operator for OperatorService {
         &self,
         request: Request<v1::LiftQuarantinesRequest>,
     ) -> Reply<v1::ChangesResponse> {
-        let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
+        let (who, cluster) = (self.admit(&request, CHANGE).await?, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().keys, |key| key.parse(&who, cluster))?;
         self.shared.linearizable().await?;
         let lifts = request.get_ref().keys.iter().zip(commands);
@@ -354,7 +380,7 @@ impl Operator for OperatorService {
     }
 
     async fn record_exports(&self, request: Request<v1::FreezeKeysRequest>) -> Reply<v1::ChangesResponse> {
-        let who = caller(&request, READ)?;
+        let who = self.admit(&request, READ).await?;
         super::exports::record(&self.shared, &who, request.get_ref()).await.map(Response::new)
     }
 
@@ -373,7 +399,7 @@ impl Operator for OperatorService {
     }
 
     async fn announce(&self, request: Request<v1::AnnounceRequest>) -> Reply<v1::ChangeResponse> {
-        let who = caller(&request, CHANGE)?;
+        let who = self.admit(&request, CHANGE).await?;
         super::announce::announce(&self.shared, &who, request.get_ref()).await.map(Response::new)
     }
 
@@ -398,8 +424,8 @@ impl Operator for OperatorService {
     type EventsStream = super::events::EventStream;
 
     async fn events(&self, request: Request<v1::EventsRequest>) -> Reply<Self::EventsStream> {
-        caller(&request, READ)?;
-        super::events::open(&self.shared, &self.event_streams, request.get_ref()).map(Response::new)
+        let who = self.admit(&request, READ).await?;
+        super::events::open(&self.shared, &self.event_streams, request.get_ref(), who).map(Response::new)
     }
 }
 

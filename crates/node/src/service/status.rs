@@ -1,10 +1,10 @@
 //! The status of this node, and of the signers with a session.
 
 use crate::audit_wire::status_to_wire;
-use crate::health::{Health, mistakes};
+use crate::health::mistakes;
 use crate::revocations;
-use crate::service::Shared;
 use crate::service::disconnected::disconnected;
+use crate::service::{Shared, Team};
 use crate::sessions::Session;
 use crate::tls;
 use interlock_core::{Holder, KeyId};
@@ -13,8 +13,13 @@ use interlock_tls::Expiry;
 use openraft::async_runtime::WatchReceiver;
 use std::time::Duration;
 
-/// Returns the status. `leader`: the leader, if it was reachable recently.
-pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1::NodeStatusResponse {
+/// Returns the status, without health and automation. `leader`: the leader, if it was reachable recently.
+pub(super) fn status(
+    shared: &Shared,
+    leader: Option<u64>,
+    is_brief: bool,
+    team: Option<&Team>,
+) -> v1::NodeStatusResponse {
     let metrics = shared.raft.metrics().borrow_watched().clone();
     let membership = metrics.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
@@ -29,8 +34,8 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
         .collect();
     let reach = shared.keeper.reach();
     let certificates = shared.tls.status();
-    let (signers, disconnected_signers) = signers(shared, is_brief);
-    v1::NodeStatusResponse {
+    let (signers, disconnected_signers) = signers(shared, is_brief, team);
+    let mut status = v1::NodeStatusResponse {
         cluster_id: shared.local.cluster.0.to_vec(),
         node_id: shared.local.node_id,
         role: format!("{:?}", metrics.state).to_lowercase(),
@@ -52,13 +57,17 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
             ..status_to_wire(&shared.audit.summary())
         }),
         region: shared.region.clone(),
-        automation: Some(shared.automation()),
+        automation: None,
         announcements: shared.state.read(|applied| super::announcements_to_wire(applied.state.book())),
         admitted: Some(shared.peers.admission.check().is_ok()),
         certificates: certificates.expiries.iter().map(certificate).collect(),
         certificate_problem: certificates.problem.unwrap_or_default(),
         revocation_lists: revocations::to_wire(&shared.revocations, &shared.tls),
+    };
+    if let Some(team) = team {
+        team.limit_status(&mut status);
     }
+    status
 }
 
 fn certificate(expiry: &Expiry) -> v1::CertificateStatus {
@@ -66,7 +75,11 @@ fn certificate(expiry: &Expiry) -> v1::CertificateStatus {
 }
 
 /// The connected signers. A brief answer has no keys, so it needs no copy of the sessions.
-fn signers(shared: &Shared, is_brief: bool) -> (Vec<v1::SignerStatus>, Vec<v1::DisconnectedSigner>) {
+fn signers(
+    shared: &Shared,
+    is_brief: bool,
+    team: Option<&Team>,
+) -> (Vec<v1::SignerStatus>, Vec<v1::DisconnectedSigner>) {
     let is_open = |(_, session): &(&Holder, &Session)| session.closed_at.is_none();
     if is_brief {
         let connected = shared.sessions.read(|table| table.iter().filter(is_open).map(signer).collect());
@@ -82,7 +95,7 @@ fn signers(shared: &Shared, is_brief: bool) -> (Vec<v1::SignerStatus>, Vec<v1::D
             ..signer((holder, session))
         }
     });
-    (with_keys.collect(), disconnected(shared, &table))
+    (with_keys.collect(), disconnected(shared, &table, team))
 }
 
 fn signer((holder, session): (&Holder, &Session)) -> v1::SignerStatus {
@@ -98,12 +111,20 @@ fn signer((holder, session): (&Holder, &Session)) -> v1::SignerStatus {
     }
 }
 
-pub(super) fn health_to_wire(health: &Health) -> v1::Health {
+pub(super) async fn health(shared: &Shared, team: Option<&Team>) -> v1::Health {
+    let health = shared.health.look().await;
+    let mut problems = health.problems.clone();
+    let mut advice = health.advice.clone();
+    let idle_keys = match team {
+        Some(team) => team.limit_problems(&shared.health, health.viewpoint, &mut problems, &mut advice).await,
+        None => health.keys.idle_keys(),
+    };
+
     v1::Health {
-        problems: health.problems.iter().map(problem_to_wire).collect(),
-        advice: health.advice.iter().map(problem_to_wire).collect(),
+        problems: problems.iter().map(problem_to_wire).collect(),
+        advice: advice.iter().map(problem_to_wire).collect(),
         failures_survivable: health.failures_survivable.and_then(|count| count.try_into().ok()),
-        idle_keys: health.keys.idle_keys() as u64,
+        idle_keys: idle_keys as u64,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord};
 use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts};
-use interlock_proto::millis;
+use interlock_proto::{Identity, millis};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,6 +38,8 @@ pub(crate) struct Filter {
     /// A random number from the page, for a list that was opened there. Such a list keeps its keys even if they no
     /// longer match, because a failover moves keys from one group to another. `None`: only keys that match now.
     pub(crate) opened: Option<u64>,
+    /// The reader, if its certificate is limited to keys. Other keys are not even counted.
+    pub(crate) limited: Option<Identity>,
 }
 
 /// The result of one look.
@@ -122,6 +124,9 @@ async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Sca
     let (mut scan, mut matching) = (Scan::default(), Vec::new());
     for some in ids.chunks(KEYS_AT_ONCE) {
         checks.check(some, |&KeyFacts { key, record, .. }, health| {
+            if !filter.covers(record.name.as_str()) {
+                return;
+            }
             let group = Group::of(record, &health);
             let matches = opened.contains(&key) || filter.accepts(key, record, &group);
             scan.add(record, &health, matches.then_some(group));
@@ -177,6 +182,10 @@ impl Scan {
 }
 
 impl Filter {
+    pub(super) fn covers(&self, key_name: &str) -> bool {
+        self.limited.as_ref().is_none_or(|who| who.covers(key_name))
+    }
+
     /// A search by text or in a group must show keys, not groups.
     fn may_group(&self) -> bool {
         self.text.is_empty() && self.group.is_empty()

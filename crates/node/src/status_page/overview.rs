@@ -7,10 +7,10 @@ use super::metrics::Scraped;
 use crate::health::Health;
 use crate::health::alarms::merge;
 use crate::membership::behind;
-use crate::service::Shared;
+use crate::service::{Shared, Team};
 use crate::wall_clock::unix_ms;
 use interlock_health::{Problem, Severity, Subject, Viewpoint};
-use interlock_proto::millis;
+use interlock_proto::{Identity, millis};
 use interlock_store::GuardNode;
 use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
@@ -24,22 +24,39 @@ const CHANGES_LISTED: usize = 30;
 const ALARMS_LISTED: usize = 100;
 const SIGNERS_LISTED: usize = 200;
 
-pub(crate) async fn overview(scraped: &Scraped, status_page: &StatusPage) -> Value {
+/// `limited`: the reader, if its certificate is limited to keys.
+pub(crate) async fn overview(
+    scraped: &Scraped,
+    status_page: &StatusPage,
+    limited: Option<Identity>,
+) -> Value {
     let shared = &*scraped.shared;
-    let scan = scan(status_page, shared, Filter::default()).await;
+    let team = if let Some(who) = &limited { Team::of(&shared.cluster, who).await } else { None };
+    let filter = Filter { limited, ..Filter::default() };
+    let scan = scan(status_page, shared, filter.clone()).await;
     let health = shared.health.look().await;
     let leads = health.leader == Some(shared.local.node_id);
-    let (alarms, more_alarms) = alarms(shared, &health);
+    let (alarms, more_alarms) = alarms(shared, &health, team.as_ref());
+
     let (mut problems, mut advice) = (health.problems.clone(), health.advice.clone());
     let of_leader = shared.health.problems_of_leader(health.viewpoint);
     merge(&mut problems, of_leader.iter().filter(|it| !it.is_advice()));
     merge(&mut advice, of_leader.iter().filter(|it| it.is_advice()));
+    let idle = match &team {
+        Some(team) => team.limit_problems(&shared.health, health.viewpoint, &mut problems, &mut advice).await,
+        None => health.keys.idle_keys(),
+    };
+
     let (advice, more_advice) = concerns(&advice);
     let (concerns, more_concerns) = concerns(&problems);
-    let (signers, more_signers) = signers(shared, &health);
-    let members = members(status_page, shared, &health);
+    let (signers, more_signers) = signers(shared, &problems, team.as_ref());
+    let members = members(status_page, shared, &health, &problems);
+
     let history = status_page.history.lock();
     let (told_from_log_index, lost_some) = history.starts_at();
+    let moves = history.moves(usize::MAX).into_iter().filter(|it| filter.covers(&it.key));
+    let changes = history.changes(usize::MAX).into_iter().filter(|it| filter.covers(&it.key));
+    let refusals = history.refusals().into_iter().filter(|it| filter.covers(&it.last_key));
     json!({
         "severity": problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
         "concerns": concerns,
@@ -51,12 +68,12 @@ pub(crate) async fn overview(scraped: &Scraped, status_page: &StatusPage) -> Val
         "members": members,
         "signers": signers,
         "more_signers": more_signers,
-        "keys": { "total": scan.total, "states": scan.states, "idle": health.keys.idle_keys() },
+        "keys": { "total": scan.total, "states": scan.states, "idle": idle },
         "alarms": alarms,
         "more_alarms": more_alarms,
-        "moves": history.moves(MOVES_LISTED),
-        "changes": history.changes(CHANGES_LISTED),
-        "refusals": history.refusals(),
+        "moves": Vec::from_iter(moves.take(MOVES_LISTED)),
+        "changes": Vec::from_iter(changes.take(CHANGES_LISTED)),
+        "refusals": Vec::from_iter(refusals),
         "told_from_log_index": told_from_log_index,
         "lost_some": lost_some,
     })
@@ -74,8 +91,8 @@ fn concern(problem: &Problem) -> Value {
     })
 }
 
-fn worst_concern(health: &Health, subject: &Subject) -> Option<Value> {
-    health.problems.iter().find(|problem| problem.subject == *subject).map(concern)
+fn worst_concern(problems: &[Problem], subject: &Subject) -> Option<Value> {
+    problems.iter().find(|problem| problem.subject == *subject).map(concern)
 }
 
 /// The first problems of each kind, and the number of the others.
@@ -115,7 +132,7 @@ fn cluster(shared: &Shared, health: &Health) -> Value {
 }
 
 /// All members, by ID. Only the leader knows how far behind each one is. Every node knows whether they answer.
-fn members(status_page: &StatusPage, shared: &Shared, health: &Health) -> Vec<Value> {
+fn members(status_page: &StatusPage, shared: &Shared, health: &Health, problems: &[Problem]) -> Vec<Value> {
     let now = shared.raft.metrics().borrow_watched().clone();
     let behind = behind(&now);
     let membership = now.membership_config.membership();
@@ -138,19 +155,20 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health) -> Vec<Va
             "round_trip_us": round_trip.map(|took| u64::try_from(took.as_micros()).unwrap_or(u64::MAX)),
             "behind_entries": behind.get(id).filter(|_| !this_node),
             "answers": answers,
-            "problem": worst_concern(health, &Subject::Node(*id)),
+            "problem": worst_concern(problems, &Subject::Node(*id)),
         })
     };
     membership.nodes().map(member).collect()
 }
 
 /// A node without a leader does not know the alarms.
-fn alarms(shared: &Shared, health: &Health) -> (Option<Vec<Value>>, u64) {
+fn alarms(shared: &Shared, health: &Health, team: Option<&Team>) -> (Option<Vec<Value>>, u64) {
     if health.viewpoint == Viewpoint::Detached {
         return (None, 0);
     }
     let mut alarms = shared.findings.alarms.known();
     alarms.retain(|(_, kind), _| kind.is_listed());
+    alarms.retain(|_, alarm| team.is_none_or(|team| team.sees(&alarm.subject)));
     let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + shared.findings.alarms.list().1;
     let listed = alarms.values().take(ALARMS_LISTED).map(|alarm| {
         json!({ "key": alarm.key_name().unwrap_or_default(), "text": alarm.text, "for_ms": millis(alarm.age().unwrap_or_default()) })
@@ -158,10 +176,14 @@ fn alarms(shared: &Shared, health: &Health) -> (Option<Vec<Value>>, u64) {
     (Some(listed.collect()), more)
 }
 
-fn signers(shared: &Shared, health: &Health) -> (Vec<Value>, usize) {
+fn signers(shared: &Shared, problems: &[Problem], team: Option<&Team>) -> (Vec<Value>, usize) {
     let (now, unix_seconds) = (Instant::now(), unix_seconds(SystemTime::now()));
     shared.sessions.read(|table| {
-        let listed = table.iter().take(SIGNERS_LISTED).map(|(holder, session)| {
+        let mut seen =
+            table.iter().filter(|(it, _)| team.is_none_or(|team| team.sees_signer(it.signer.as_str())));
+        let listed = seen.by_ref().take(SIGNERS_LISTED).map(|(holder, session)| {
+            let keys = session.keys.iter().filter(|(key, _)| team.is_none_or(|team| team.keys.contains(key)));
+            let keys: Vec<_> = keys.map(|(_, health)| health).collect();
             let expires_in = session.certificate_expires_at.map(|at| at.saturating_sub(unix_seconds));
             json!({
                 "name": holder.to_string(),
@@ -169,13 +191,13 @@ fn signers(shared: &Shared, health: &Health) -> (Vec<Value>, usize) {
                 "silent_ms": millis(now.saturating_duration_since(session.heard_at)),
                 "certificate_expires_in_seconds": expires_in,
                 "closed": session.closed_at.is_some(),
-                "keys": session.keys.len(),
-                "unfit": session.keys.values().filter(|key| !key.fit).count(),
-                "without_node": session.keys.values().filter(|key| key.node_gone_since.is_some()).count(),
-                "catching_up": session.keys.values().filter(|key| key.catching_up_since.is_some()).count(),
-                "problem": worst_concern(health, &Subject::Signer(holder.signer.clone())),
+                "keys": keys.len(),
+                "unfit": keys.iter().filter(|key| !key.fit).count(),
+                "without_node": keys.iter().filter(|key| key.node_gone_since.is_some()).count(),
+                "catching_up": keys.iter().filter(|key| key.catching_up_since.is_some()).count(),
+                "problem": worst_concern(problems, &Subject::Signer(holder.signer.clone())),
             })
         });
-        (listed.collect(), table.len().saturating_sub(SIGNERS_LISTED))
+        (listed.collect(), seen.count())
     })
 }

@@ -1,6 +1,7 @@
 //! The TLS port for operators and Prometheus, with curl as the client: which callers get an answer, and which do not.
 
 use crate::support::{Cluster, eventually, free_address};
+use crate::teams::{Teams, juno};
 use interlock_node::config::TlsFiles;
 use interlock_proto::{Identity, Role};
 use std::net::SocketAddr;
@@ -90,6 +91,24 @@ async fn lives(stream: &mut TlsStream<TcpStream>) -> bool {
         }
     }
     answer.starts_with(b"HTTP/1.1 200")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_team_reads_only_its_keys_on_the_page_and_no_metrics() {
+    if !interlock_testkit::software::has_or_skip(&["curl"]) {
+        return;
+    }
+    let teams = Teams::start().await;
+    let asked = Asked { address: teams.cluster.configs[0].listen.https.unwrap(), cluster: teams.cluster };
+    let full = asked.files(Role::Viewer, "all");
+    let team = asked.cluster.authority.issue(&juno(Role::Viewer));
+
+    for path in ["/page/overview", "/page/keys", "/page/keys?text=o&opened=7"] {
+        assert!(said(&asked.curl(path, Some(&full)).await).1.contains("osmo-1"), "{path}");
+        let (_, body) = said(&asked.curl(path, Some(&team)).await);
+        assert!(body.contains("juno-1") && body.contains("\"total\":1") && !body.contains("osmo"), "{body}");
+    }
+    assert_eq!(said(&asked.curl("/metrics", Some(&team)).await).0, 403);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

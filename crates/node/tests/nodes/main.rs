@@ -32,6 +32,7 @@ mod sessions;
 mod shared;
 mod snapshots;
 mod support;
+mod teams;
 mod unary;
 mod webhook;
 mod windows;

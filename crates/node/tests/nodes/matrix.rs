@@ -87,7 +87,7 @@ const MATRIX: &str = "
 const RAFT: &str = "/interlock.raft.v1.Raft/";
 const PATIENCE: Duration = Duration::from_secs(30);
 
-fn matrix() -> BTreeMap<String, String> {
+pub(crate) fn matrix() -> BTreeMap<String, String> {
     let lines = MATRIX.lines().filter_map(|line| line.trim().split_once(' '));
     lines.map(|(method, roles)| (format!("/{method}"), roles.trim().to_owned())).collect()
 }
@@ -131,7 +131,7 @@ impl Decoder for Raw {
 }
 
 /// The first status of a call. `Ok`: the call was admitted and answered.
-async fn call(channel: &Channel, method: &str) -> Code {
+pub(crate) async fn call(channel: &Channel, method: &str) -> Code {
     let asked = async {
         let mut client = tonic::client::Grpc::new(channel.clone());
         client.ready().await.map_err(|error| Status::from_error(error.into()))?;
@@ -143,7 +143,7 @@ async fn call(channel: &Channel, method: &str) -> Code {
     answer.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
-fn address_of(cluster: &Cluster, method: &str) -> SocketAddr {
+pub(crate) fn address_of(cluster: &Cluster, method: &str) -> SocketAddr {
     let listen = &cluster.configs[0].listen;
     if method.starts_with(RAFT) { listen.peers } else { listen.clients }
 }

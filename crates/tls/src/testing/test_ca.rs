@@ -7,7 +7,7 @@ use crate::{TlsFiles, certificates_in};
 use interlock_proto::Identity;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType, IsCa,
-    KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber, SignatureAlgorithm,
+    KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType, SerialNumber, SignatureAlgorithm,
 };
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -103,7 +103,8 @@ impl CaDirectory {
 
     /// Issues a certificate that is valid for a year.
     pub fn issue(&self, identity: &Identity) -> TlsFiles {
-        self.issue_for_name(&identity.dns_name(), &format!("{}-{}", identity.role, identity.name))
+        let stem = format!("{}-{}", identity.role, identity.name);
+        self.issue_to(&identity.dns_name(), identity.uri_names(), &stem, SystemTime::now() + 365 * DAY)
     }
 
     pub fn issue_for_name(&self, name: &str, stem: &str) -> TlsFiles {
@@ -112,18 +113,21 @@ impl CaDirectory {
 
     /// Issues a certificate that expires after `valid`.
     pub fn issue_until(&self, name: &str, stem: &str, valid: Duration) -> TlsFiles {
-        self.issue_to(name, stem, SystemTime::now() + valid)
+        self.issue_to(name, Vec::new(), stem, SystemTime::now() + valid)
     }
 
     /// Issues an expired certificate. It expired a minute ago, because a certificate is valid until the end of its last
     /// second (RFC 5280, 4.1.2.5). A fast machine would still accept one that expires now.
     pub fn issue_expired(&self, name: &str, stem: &str) -> TlsFiles {
-        self.issue_to(name, stem, SystemTime::now() - Duration::from_secs(60))
+        self.issue_to(name, Vec::new(), stem, SystemTime::now() - Duration::from_secs(60))
     }
 
-    fn issue_to(&self, name: &str, stem: &str, end: SystemTime) -> TlsFiles {
+    fn issue_to(&self, name: &str, uris: Vec<String>, stem: &str, end: SystemTime) -> TlsFiles {
         let issued = self.authority.sign(&[name], |params| {
             params.distinguished_name.push(DnType::CommonName, stem);
+            params
+                .subject_alt_names
+                .extend(uris.into_iter().map(|uri| SanType::URI(uri.try_into().unwrap())));
             params.not_before = (SystemTime::now() - DAY).into();
             params.not_after = end.into();
         });

@@ -12,13 +12,14 @@ mod unlisted;
 
 use crate::failover::AlarmNews;
 use crate::service::outlet::{EventSender, Events, Gone};
+use crate::service::team::sees_in_stream;
 use crate::service::{Shared, audit};
 use crate::stopping::stopped;
 use cursor::Cursor;
 use event::gap;
 use interlock_core::events::{Event, Fact, Outline};
 use interlock_core::{AuditChain, KeyId, LogPosition};
-use interlock_proto::{key_id, v1};
+use interlock_proto::{Identity, key_id, v1};
 use interlock_store::{Applied as State, AuditPage, StoredRecord};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ pub(super) fn open(
     shared: &Arc<Shared>,
     streams: &Arc<Semaphore>,
     request: &v1::EventsRequest,
+    who: Identity,
 ) -> Result<EventStream, Status> {
     let key = request.key_id.as_deref().map(key_id).transpose()?;
     let slot = Arc::clone(streams).try_acquire_owned().map_err(|_| {
@@ -55,7 +57,7 @@ pub(super) fn open(
     })?;
     let (events, out) = EventSender::new(WAITING_MAX);
     let cursor = Cursor { key, ..Cursor::default() };
-    let streamer = EventStreamer { shared: Arc::clone(shared), events, cursor, ended: VecDeque::new() };
+    let streamer = EventStreamer { shared: Arc::clone(shared), who, events, cursor, ended: VecDeque::new() };
     tokio::spawn(run(streamer, request.since_log_index, request.follow, slot));
     Ok(out)
 }
@@ -115,6 +117,7 @@ fn present(applied: &State) -> Option<(Outline, Vec<Event>)> {
 
 struct EventStreamer {
     shared: Arc<Shared>,
+    who: Identity,
     events: EventSender<v1::Event>,
     cursor: Cursor,
     /// Ended alarms that must still be sent, between the events of their time.
@@ -295,6 +298,9 @@ impl EventStreamer {
     }
 
     async fn send_one(&mut self, event: v1::Event) -> Result<(), Status> {
+        if !sees_in_stream(&self.who, &event) {
+            return Ok(());
+        }
         // No reader gets this status: it has gone, or its stream has already ended.
         self.events.send(event).await.map_err(|Gone| Status::cancelled("the reader has gone"))
     }

@@ -5,6 +5,7 @@ use super::unlisted::UnlistedCommands;
 use super::{EventStreamer, NEWEST_RECORDS, StreamStart};
 use crate::audit_wire::Item;
 use crate::service::answer::internal;
+use crate::service::team::sees_in_stream;
 use crate::trail::newest_events;
 use interlock_core::events::{Event, Fact, Outline};
 use interlock_core::{KeyId, Rule};
@@ -29,8 +30,9 @@ impl EventStreamer {
         let pages = self.shared.state.event_pages();
         let shown = move |event: &Event| of_trail(event, key).filter(|_| !is_skipped_alarm(event, !follow));
 
-        let newest =
-            blocking(move || newest_events(&pages, &outline, NEWEST_RECORDS, |it| shown(it).is_some()));
+        let who = self.who.clone();
+        let is_wanted = move |event: &Event| shown(event).is_some_and(|it| sees_in_stream(&who, &it));
+        let newest = blocking(move || newest_events(&pages, &outline, NEWEST_RECORDS, is_wanted));
         let (events, is_cut) = newest.await.map_err(internal)?;
         let lost =
             is_cut.then(|| gap(events.first().map_or(0, |first| first.at.log_index), MISSING.to_owned()));

@@ -1,0 +1,62 @@
+//! `key retire` cannot be undone, so it first asks whether a chain still needs the key.
+
+use crate::audit::newest_event;
+use crate::error::{CliError, codes};
+use crate::output;
+use interlock_client::{KeyState, OperatorClient};
+use interlock_core::book::RULES_WITH_EVENTS;
+use interlock_core::events::{Act, Event, Fact};
+use interlock_core::{Action, Verdict};
+use interlock_proto::{EXPORT_OF_KEY, v1};
+
+/// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
+pub(crate) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {
+    if standing(key) != Some("in_set") {
+        return Ok(());
+    }
+    let consequence = format!(
+        "the validator of {} is in the validator set of {}. A retired key never signs here again: without another signer, \
+         the validator misses every block, and can be jailed",
+        key.name, key.chain_id
+    );
+
+    if is_intended || lacks_event_trail(client).await {
+        output::note(&format!("warning: {consequence}"));
+        return Ok(());
+    }
+    if newest_event(client, |event| shows_export(event, key)).await? == Some(true) {
+        return Ok(());
+    }
+    Err(CliError::new(&codes::VALIDATOR_IN_SET, consequence))
+}
+
+fn standing(key: &v1::Key) -> Option<&str> {
+    key.condition.as_ref()?.activity.as_ref()?.chain.as_ref()?.standing.as_deref()
+}
+
+/// Such a cluster records no export, and its exported keys must still retire. One that does not answer may have a trail.
+async fn lacks_event_trail(client: &OperatorClient) -> bool {
+    let answers = client.node_status().await.into_iter().filter_map(|report| report.status.ok());
+    let newest = answers.map(|status| status.rule_version.unwrap_or(0)).max();
+    newest.is_some_and(|rules| rules < RULES_WITH_EVENTS)
+}
+
+/// True for an export of the key. False if the key may have signed until this event, so that earlier exports are outdated.
+fn shows_export(event: &Event, key: &v1::Key) -> Option<bool> {
+    match &event.fact {
+        Fact::Act(Act::Export, text) if text.as_str().strip_prefix(EXPORT_OF_KEY) == Some(&key.name) => {
+            Some(true)
+        }
+        Fact::Restored { .. } => Some(false),
+        Fact::Command(command, verdict) if command.key.0[..] == key.key_id => {
+            match (&command.action, &**verdict) {
+                (Action::Freeze { .. } | Action::Unfreeze { .. }, Verdict::Changed { .. }) => Some(false),
+                (_, Verdict::Granted(_) | Verdict::Released { .. }) if KeyState::from(key).signs_now() => {
+                    Some(false)
+                }
+                _ => None,
+            }
+        }
+        _ => None,
+    }
+}
