@@ -37,7 +37,7 @@ fn known<T: DeserializeOwned>(section: &str) -> BTreeSet<String> {
     let header = match section {
         "" => String::new(),
         // A table in an array of tables needs the array first.
-        "[[key.node]]" | "[key.witness]" => format!("[[key]]\n{section}\n"),
+        "[[key.node]]" | "[[key.cosigner]]" | "[key.witness]" => format!("[[key]]\n{section}\n"),
         _ => format!("{section}\n"),
     };
     let Err(error) = toml::from_str::<T>(&format!("{header}no_such_setting = 1\n")) else {
@@ -87,6 +87,7 @@ fn every_setting_has_a_line() {
         "[metrics]",
         "[[guard]]",
         "[[cosigner]]",
+        "[[key.cosigner]]",
         "[[key]]",
         "[[key.node]]",
         "[key.witness]",

@@ -23,10 +23,10 @@ pub use interlock_privval::Address;
 
 pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
-    AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, ConfigError, CosignerConfig, EthereumConfig,
-    GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LiveVotes,
-    LocalAddress, Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken, TezosConfig,
-    Timing, TimingError, Undecided, VoluntaryExits, WitnessConfig,
+    AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, COSIGNER_PORT, ConfigError, CosignerConfig,
+    EthereumConfig, GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol,
+    Listen, LiveVotes, LocalAddress, Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken,
+    TezosConfig, Timing, TimingError, Undecided, VoluntaryExits, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
 pub use enroll::{
@@ -44,10 +44,12 @@ pub use interlock_gate::StoreError;
 pub use interlock_gate::watermark::{FoundWatermark, WatermarkError, read_watermark, read_watermarks};
 pub use interlock_keystores::{
     DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeyPlace, KeystoreFolder, KnownSplit,
-    NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files, encrypt_key_file,
-    join_share_files, open_encrypted_key_file, split_key_file,
+    NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files, check_threshold,
+    encrypt_key_file, join_share_files, open_encrypted_key_file, public_half, split_key_file,
 };
 pub use open::{KeyFailures, StartError, StateDirError, check_start};
-pub use run::{CheckedSet, ReloadError, Signer, SplitKeyError, check_shares, make_shares};
+pub use run::{
+    CheckedSet, ReachError, ReloadError, Signer, SplitKeyError, check_reach, check_shares, make_shares,
+};
 pub use sign::SignatureLogError;
-pub use validator::{PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};
+pub use validator::{NodeHome, PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};

@@ -55,6 +55,8 @@ pub(super) struct NoParts {
 #[derive(Debug)]
 pub struct Cosigner {
     pub name: SignerId,
+    /// A reload can change it.
+    pub address: DialAddress,
     pub(super) channel: Channel,
     outcomes: [Counter; Outcome::ALL.len()],
     /// Time from a request to its answer.
@@ -73,10 +75,12 @@ impl Cosigner {
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(true)
             .http2_max_local_error_reset_streams(None);
-        let connector = tls.connector(&identity).at(DialAddress::new(address));
+        let address = DialAddress::new(address);
+        let connector = tls.connector(&identity).at(address.clone());
         let channel = endpoint.connect_with_connector_lazy(connector);
         Some(Self {
             name: name.clone(),
+            address,
             channel,
             outcomes: Default::default(),
             answered: Histogram::default(),

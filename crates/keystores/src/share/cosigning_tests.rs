@@ -167,7 +167,12 @@ impl Three {
                 service: Service { keys, given: Arc::default() },
                 script: Arc::new(Mutex::new(script)),
             };
-            running.spawn(serve_on(listener, tls, names(), Routes::new(CosignerServer::new(server.clone()))));
+            running.spawn(serve_on(
+                listener,
+                tls,
+                |name| names().contains(name),
+                Routes::new(CosignerServer::new(server.clone())),
+            ));
             signers.push(signer);
             servers.push(server);
         }
@@ -387,7 +392,7 @@ async fn a_signer_serves_as_soon_as_its_port_is_free() {
     let address = SocketAddr::from(([127, 0, 0, 1], interlock_testkit::ports::free_port().unwrap()));
     let taken = std::net::TcpListener::bind(address).unwrap();
     tokio::time::pause();
-    let _serving = tokio::spawn(serve(address, tls("beta"), names(), three.servers[1].service.clone()));
+    let _serving = tokio::spawn(serve(address, tls("beta"), three.servers[1].service.clone()));
     sleep(Duration::from_millis(3_990)).await;
     tokio::time::resume();
     drop(taken);

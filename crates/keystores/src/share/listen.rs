@@ -46,12 +46,12 @@ fn signer_of(owner: &Identity) -> Option<SignerId> {
 pub(super) async fn serve_on(
     listener: Listener,
     tls: TlsMaterial,
-    cosigners: Vec<SignerId>,
+    is_cosigner: impl Fn(&SignerId) -> bool + Send + 'static,
     routes: Routes,
 ) -> Result<(), tonic::transport::Error> {
     let (accepted, incoming) = mpsc::channel(1);
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, cosigners, accepted));
+    accepting.spawn(accept(listener, tls, is_cosigner, accepted));
     Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
@@ -64,7 +64,7 @@ pub(super) async fn serve_on(
 async fn accept(
     listener: Listener,
     tls: TlsMaterial,
-    cosigners: Vec<SignerId>,
+    is_cosigner: impl Fn(&SignerId) -> bool,
     accepted: mpsc::Sender<io::Result<Connection>>,
 ) {
     let (mut handshakes, mut pending) = (JoinSet::new(), Vec::new());
@@ -74,7 +74,7 @@ async fn accept(
             biased;
             Some(ended) = handshakes.join_next() => {
                 let Ok(Some((stream, owner))) = ended else { continue };
-                let taken = places.entry(signer_of(&owner).filter(|name| cosigners.contains(name))).or_default();
+                let taken = places.entry(signer_of(&owner).filter(&is_cosigner)).or_default();
                 let (place, lost) = oneshot::channel();
                 taken.retain(|place| !place.is_closed());
                 taken.truncate(CONNECTIONS_MAX - 1);

@@ -24,7 +24,7 @@ impl Port {
         let address = listener.local_addr().unwrap();
         let (accepted, incoming) = mpsc::channel(1);
         let mut accepting = JoinSet::new();
-        accepting.spawn(accept(listener, beta, vec![SignerId::parse("alpha").unwrap()], accepted));
+        accepting.spawn(accept(listener, beta, |name| name.as_str() == "alpha", accepted));
         Self { address, incoming, pki, _accepting: accepting }
     }
 

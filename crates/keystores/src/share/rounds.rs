@@ -79,8 +79,8 @@ impl<'a> Rounds<'a> {
         let inbox = Inbox(Arc::new(watch::channel(others.collect()).0), OsRng.next_u64().to_le_bytes());
         let service = DealerServer::new(inbox.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let mut server = JoinSet::new();
-        let names = cosigners.iter().map(|cosigner| cosigner.name.clone()).collect();
-        server.spawn(serve_on(listener, tls, names, Routes::new(service)));
+        let names: Vec<_> = cosigners.iter().map(|cosigner| cosigner.name.clone()).collect();
+        server.spawn(serve_on(listener, tls, move |name| names.contains(name), Routes::new(service)));
         Self { cosigners, inbox, round: 0, timeout, sending: JoinSet::new(), _server: server }
     }
 

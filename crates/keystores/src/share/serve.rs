@@ -42,14 +42,16 @@ pub struct Service {
 }
 
 /// Serves until its task is aborted.
-pub async fn serve(address: SocketAddr, tls: TlsMaterial, cosigners: Vec<SignerId>, service: Service) {
+pub async fn serve(address: SocketAddr, tls: TlsMaterial, service: Service) {
     let mut has_logged = false;
     loop {
         match Listener::bind(address).await {
             Ok(listener) => {
                 tracing::info!(%address, "serving cosigners");
                 let routes = Routes::new(CosignerServer::new(service.clone()));
-                let ended = serve_on(listener, tls.clone(), cosigners.clone(), routes).await;
+                let service = service.clone();
+                let ended =
+                    serve_on(listener, tls.clone(), move |name| service.has_cosigner(name), routes).await;
                 tracing::error!(%address, ?ended, "stopped serving cosigners");
             }
             Err(error) if has_logged => tracing::debug!(%address, "listen.cosigners: {error}"),
@@ -99,6 +101,12 @@ impl cosigner_server::Cosigner for Service {
 }
 
 impl Service {
+    fn has_cosigner(&self, name: &SignerId) -> bool {
+        let keys = self.keys.borrow();
+        let links = keys.values().filter_map(|key| key.link().ok());
+        links.flat_map(|link| &link.cosigners).any(|cosigner| cosigner.name == *name)
+    }
+
     /// The outer error is a refusal of this signer. The inner one is from a signer after it.
     async fn answer(
         &self,

@@ -160,6 +160,18 @@ fn cosigners_need_a_split_key_and_a_split_key_needs_them() {
     refused(&[LISTENS, &beta, &cosigner("gam_ma"), &split], "cosigner gam_ma: ");
 }
 
+#[test]
+fn a_key_with_its_own_cosigners_counts_only_these() {
+    let own =
+        |names: &[&str]| names.iter().map(|name| cosigner(name).replace("[[", "[[key.")).collect::<String>();
+    let (osmo, juno) = (split("osmo", 2) + &own(&["o1", "o2"]), split("juno", 2) + &own(&["j1", "j2"]));
+    accepted(&[&osmo, &juno]);
+    accepted(&[LISTENS, &cosigner("beta"), &cosigner("gamma"), &split("old", 2), &osmo, &juno]);
+    refused(&[&osmo, &own(&["o3"])], "split keys: key osmo");
+    refused(&[&osmo, &own(&["o1"])], "configured twice");
+    refused(&[&key("a", 1), &own(&["o1"])], "key a is not split");
+}
+
 /// Two sets of signers without a common member could sign different messages.
 #[test]
 fn the_threshold_of_every_key_is_a_majority_of_all_signers() {

@@ -13,8 +13,8 @@ use std::path::PathBuf;
 pub struct Listen {
     /// Health and metrics over plain HTTP, for this machine (port 7404 by convention); absent: not served.
     pub http: Option<SocketAddr>,
-    /// Where the other signers of split keys ask this one (port 7405 by convention). Always encrypted; required with a
-    /// split key.
+    /// Where the other signers of split keys ask this one (port 7405 by convention). Always encrypted; required with
+    /// `[[cosigner]]`.
     pub cosigners: Option<SocketAddr>,
     /// Allows an `http` address that other machines can reach. The traffic is not encrypted, so others on the network
     /// can read it.

@@ -11,7 +11,7 @@ mod taken;
 mod tezos;
 mod witness;
 
-pub use cosigners::CosignerConfig;
+pub use cosigners::{COSIGNER_PORT, CosignerConfig};
 pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig, VoluntaryExits};
 pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
@@ -51,7 +51,7 @@ pub struct SignerConfig {
     pub tls: TlsFiles,
     #[serde(rename = "guard")]
     pub guards: Vec<GuardEndpoint>,
-    /// The other signers of split keys.
+    /// The other signers of the split keys that name none themselves.
     #[serde(rename = "cosigner", default)]
     pub cosigners: Vec<CosignerConfig>,
     /// Keys with a lease.
@@ -96,6 +96,8 @@ pub struct KeyConfig {
     /// Validator nodes to sign for. A signer without any can still help others with its share of a split key.
     pub nodes: Vec<NodeConfig>,
     pub witness: Option<WitnessConfig>,
+    /// See [`SignerConfig::cosigners_of`].
+    pub cosigners: Vec<CosignerConfig>,
 }
 
 /// The fields as they are in the file.
@@ -117,6 +119,8 @@ struct KeyFields {
     #[serde(rename = "node", default)]
     nodes: Vec<NodeConfig>,
     witness: Option<WitnessConfig>,
+    #[serde(rename = "cosigner", default)]
+    cosigners: Vec<CosignerConfig>,
 }
 
 /// How the validator nodes of a key request signatures.
@@ -137,7 +141,7 @@ impl TryFrom<KeyFields> for KeyConfig {
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
         let KeyFields { name, chain_id, testnet_run, protocol, undecided, nodes, witness, .. } = fields;
-        let KeyFields { key_file, store, public_key, .. } = fields;
+        let KeyFields { key_file, store, public_key, cosigners, .. } = fields;
         let is_generic = protocol == KeyProtocol::Generic;
         if is_generic != public_key.is_some() {
             return Err(format!("key {name}: give `public_key` together with protocol = \"generic\""));
@@ -160,7 +164,8 @@ impl TryFrom<KeyFields> for KeyConfig {
                 return Err(format!("key {name} has both `key_file` and [key.store]: remove one of them"));
             }
         };
-        let mut key = Self { name, chain_id, testnet_run, protocol, place, undecided, nodes, witness };
+        let mut key =
+            Self { name, chain_id, testnet_run, protocol, place, undecided, nodes, witness, cosigners };
         witness::move_rpc_address(&mut key)?;
         if testnet_run.is_some() && (protocol != KeyProtocol::Cometbft || cosigners::is_split(&key)) {
             return Err(format!(
@@ -183,6 +188,7 @@ impl KeyConfig {
     /// Checks this section alone, without its files.
     pub fn check(&self) -> Result<(), ConfigError> {
         witness::check(self)?;
+        cosigners::check_own(self)?;
         match self.protocol {
             KeyProtocol::Cometbft => check_nodes(self),
             KeyProtocol::Tezos => tezos::check_key(self),

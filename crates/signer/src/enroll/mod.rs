@@ -281,7 +281,10 @@ pub(crate) fn read_limits() -> CallLimits {
 }
 
 /// Reads the key, as a majority of the guard cluster knows it.
-async fn read(leader: &LeaderClient, key: &KeyConfig) -> Result<(ClusterId, v1::Key), EnrollError> {
+pub(crate) async fn read(
+    leader: &LeaderClient,
+    key: &KeyConfig,
+) -> Result<(ClusterId, v1::Key), EnrollError> {
     let selector = KeySelector::Name(key.name.to_string());
     let read = get_key(leader, &selector, read_limits()).await;
     read.map_err(|source| EnrollError::Guard { key: key.name.clone(), source })

@@ -7,12 +7,14 @@ mod page;
 mod ports;
 mod process;
 mod programs;
+mod reach;
 mod reload;
 mod share_commands;
 mod split_keys;
 
 pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
+pub use reach::{ReachError, check_reach};
 pub use reload::ReloadError;
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
@@ -25,7 +27,7 @@ use interlock_client::{Channels, Closed};
 use interlock_core::{Holder, KeyName};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
-use interlock_keystores::{StoredKey, keep_token};
+use interlock_keystores::{Cosigner, StoredKey, keep_token};
 use interlock_lease_engine::start::{Start, Started};
 use leased_keys::LeasedKeys;
 use ports::{Adapters, Port, Ports};
@@ -70,6 +72,7 @@ struct RunningKey {
     section: KeyConfig,
     signer: Arc<LeasedSigner>,
     stored: StoredKey,
+    cosigners: Vec<Arc<Cosigner>>,
     /// `None`: a reload has removed the key.
     adapters: Option<Adapters>,
     tasks: JoinSet<()>,
@@ -145,15 +148,19 @@ impl Signer {
 
         let mut ports = Ports::default();
         let mut whole = Vec::new();
+        let mut cosigning = Cosigning::default();
         for key in keys {
-            match ports.open(&*disk, config, key.config, process.stop.subscribe()).await {
-                Ok(port) => whole.push((key.into_parts(), port)),
+            let connect = async {
+                let cosigners = cosigning.open(config, key.config, &mut process)?;
+                Ok((ports.open(&*disk, config, key.config, process.stop.subscribe()).await?, cosigners))
+            };
+            match connect.await {
+                Ok(connections) => whole.push((key.into_parts(), connections)),
                 Err(error) => failures.push((key.config.name.clone(), error)),
             }
         }
         needed.check(whole.len(), &mut failures)?;
 
-        let cosigning = Cosigning::start(config, &mut process)?;
         let ((to_start, parts), key_ports): ((Vec<_>, Vec<_>), Vec<_>) = whole.into_iter().unzip();
         let Process { me, leader, guard, signature_log, state_lock, background, .. } = &mut process;
         let start = Start {
@@ -181,15 +188,21 @@ impl Signer {
         let (keys, closed, lost_at) = Default::default();
         let mut signer =
             Self { disk, config, keys, closed, shown, started, cosigning, ports, lost_at, process };
-        for ((leased, parts), port) in signers.into_iter().zip(parts).zip(key_ports) {
-            signer.run_key(leased, parts, port);
+        for ((leased, parts), (port, cosigners)) in signers.into_iter().zip(parts).zip(key_ports) {
+            signer.run_key(leased, parts, port, cosigners);
         }
         signer.show_keys();
         Ok((signer, failures))
     }
 
     /// Starts the tasks of a key.
-    fn run_key(&mut self, signer: Arc<LeasedSigner>, parts: KeyParts, port: Port) {
+    fn run_key(
+        &mut self,
+        signer: Arc<LeasedSigner>,
+        parts: KeyParts,
+        port: Port,
+        cosigners: Vec<Arc<Cosigner>>,
+    ) {
         let KeyParts { section, stored, shares } = parts;
         let mut tasks = JoinSet::from_iter([self.started.follow_drains(&signer)]);
         if let Some(works) = stored.store_works() {
@@ -210,11 +223,11 @@ impl Signer {
         if let Some(shares) = &shares {
             watermark_uses.push(Arc::<Mutex<Watermark>>::downgrade(shares));
         }
-        self.cosigning.connect(&signer, &stored, shares, self.started.sessions.open(), &mut tasks);
+        Cosigning::connect(&cosigners, &signer, &stored, shares, self.started.sessions.open(), &mut tasks);
 
         self.closed.remove(&section.name);
         let adapters = Some(port.connect(&section, &signer));
-        self.keys.push(RunningKey { section, signer, stored, adapters, tasks, watermark_uses });
+        self.keys.push(RunningKey { section, signer, stored, cosigners, adapters, tasks, watermark_uses });
     }
 
     /// The keys that no reload has removed.

@@ -56,6 +56,9 @@ impl Signer {
         }
 
         let failed: BTreeSet<KeyName> = failures.iter().map(|(name, _)| name.clone()).collect();
+        for section in sections.iter().filter(|it| !failed.contains(&it.name)) {
+            self.move_cosigners(section);
+        }
         self.stop_keys(|old| {
             let has_changed = |new: &&KeyConfig| new.nodes != old.nodes || new.witness != old.witness;
             !failed.contains(&old.name) && wanted.get(&old.name).is_none_or(has_changed)
@@ -75,6 +78,20 @@ impl Signer {
         failures
     }
 
+    /// Gives the cosigners of a running key their new addresses. The key signs on.
+    fn move_cosigners(&mut self, new: &KeyConfig) {
+        let Some(index) = self.index_of(&new.name) else { return };
+        let key = &mut self.keys[index];
+
+        let before = self.config.cosigners_of(&key.section);
+        for moved in self.config.cosigners_of(new).iter().filter(|it| !before.contains(it)) {
+            if let Some(cosigner) = key.cosigners.iter().find(|it| it.name == moved.name) {
+                cosigner.address.set(&moved.address);
+            }
+        }
+        key.section.cosigners.clone_from(&new.cosigners);
+    }
+
     /// Starts one key, unless it runs. It blocks like [`Self::reload`].
     pub async fn start_key(&mut self, section: &KeyConfig) -> Result<(), ReloadError> {
         let index = self.index_of(&section.name);
@@ -92,8 +109,9 @@ impl Signer {
             key.section = section.clone();
         } else {
             let (to_start, parts) = self.open_new(section).await?.into_parts();
+            let cosigners = self.cosigning.open(&self.config, section, &mut self.process)?;
             let port = self.open_port(section).await?;
-            self.run_key(self.started.add(to_start), parts, port);
+            self.run_key(self.started.add(to_start), parts, port, cosigners);
         }
         self.show_keys();
         Ok(())
@@ -119,7 +137,7 @@ impl Signer {
     /// Checks the `new` section of a key that ran here, among `all` new sections.
     fn check_change(&self, key: &RunningKey, new: &KeyConfig, all: &[KeyConfig]) -> Result<(), ReloadError> {
         self.config.check_key(new)?;
-        if let Some(setting) = needs_restart(&key.section, new) {
+        if let Some(setting) = needs_restart(&self.config, &key.section, new) {
             return Err(ReloadError::RestartNeeded { key: new.name.clone(), setting });
         }
         if new.nodes != key.section.nodes {
@@ -189,9 +207,19 @@ impl Signer {
 }
 
 /// The first changed setting that the signer of a key is built from.
-fn needs_restart(old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
+fn needs_restart(config: &SignerConfig, old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
     // Without `..`, so that a new setting does not compile until it is considered here.
-    let KeyConfig { name: _, chain_id, testnet_run, protocol, place, undecided, nodes, witness: _ } = old;
+    let KeyConfig {
+        name: _,
+        chain_id,
+        testnet_run,
+        protocol,
+        place,
+        undecided,
+        nodes,
+        witness: _,
+        cosigners: _,
+    } = old;
     let changes = [
         ("chain_id", *chain_id != new.chain_id),
         ("testnet_run", *testnet_run != new.testnet_run),
@@ -199,6 +227,7 @@ fn needs_restart(old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
         ("key_file, public_key or [key.store]", format!("{place:?}") != format!("{:?}", new.place)),
         ("undecided", *undecided != new.undecided),
         ("its first or last [[key.node]]", nodes.is_empty() != new.nodes.is_empty()),
+        ("the names of its cosigners", !config.has_same_cosigners(old, new)),
     ];
     changes.into_iter().find(|(_, has_changed)| *has_changed).map(|(setting, _)| setting)
 }

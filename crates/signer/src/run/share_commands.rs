@@ -1,7 +1,7 @@
 //! The commands that an operator runs on all signers of a split key at the same time. They need no guard cluster and no
 //! enrollment.
 
-use super::split_keys::{cosigners_of, link_for_trials};
+use super::split_keys::{link_for_trials, open_cosigners};
 use crate::config::{KeyConfig, SignerConfig};
 use crate::open::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use interlock_client::TlsMaterial;
@@ -58,11 +58,13 @@ impl<'a> Settings<'a> {
         config.check().map_err(StartError::from)?;
         let section = config.keys.iter().find(|section| section.name == *key);
         let section = section.ok_or_else(|| SplitKeyError::NoKey(key.clone()))?;
-        let (KeyPlace::Share(share), Some(address)) = (&section.place, config.listen.cosigners) else {
+        let (KeyPlace::Share(share), Some(address)) = (&section.place, config.cosigner_listener(section))
+        else {
             return Err(SplitKeyError::Whole(key.clone()));
         };
         let (tls, me) = open_certificate(config)?;
-        Ok(Self { cosigners: cosigners_of(config, &tls, &me)?, me, tls, address, section, share })
+        let cosigners = open_cosigners(config.cosigners_of(section), &tls, &me)?;
+        Ok(Self { cosigners, me, tls, address, section, share })
     }
 }
 
@@ -82,7 +84,6 @@ pub async fn check_shares(
     server.spawn(serve_cosigners(
         address,
         tls,
-        cosigners.iter().map(|it| it.name.clone()).collect(),
         Service { keys: tokio::sync::watch::channel(keys).1, given: Arc::clone(&given) },
     ));
     let until = Instant::now() + patience;
@@ -112,8 +113,8 @@ pub async fn check_shares(
     Ok(checked)
 }
 
-/// Makes a new share of this key together with all `[[cosigner]]`s, with the `threshold` of the configuration. Each
-/// section with the same public key gets it. The signer must not run, and cannot start meanwhile.
+/// Makes a new share of this key together with all its cosigners, with the `threshold` of the configuration. Each
+/// section with the same public key and cosigners gets it. The signer must not run, and cannot start meanwhile.
 pub async fn make_shares(
     config: &SignerConfig,
     key: &KeyName,
@@ -128,7 +129,9 @@ pub async fn make_shares(
         locked => Some(locked.map_err(StartError::from)?),
     };
     let others = config.keys.iter().filter_map(|other| match &other.place {
-        KeyPlace::Share(share) if other.name != *key => Some((other.name.as_str(), share.clone())),
+        KeyPlace::Share(share) if other.name != *key && config.has_same_cosigners(other, section) => {
+            Some((other.name.as_str(), share.clone()))
+        }
         _ => None,
     });
     let sections = [(key.as_str(), share.clone())].into_iter().chain(others).collect();

@@ -1,7 +1,7 @@
 //! Connects split keys to the guard cluster and to the other signers.
 
 use super::Process;
-use crate::config::{ConfigError, CosignerConfig, SignerConfig};
+use crate::config::{ConfigError, CosignerConfig, KeyConfig, SignerConfig};
 use crate::open::StartError;
 use crate::sign::LeasedSigner;
 use interlock_client::{GuardSessions, TlsMaterial};
@@ -22,30 +22,54 @@ use tokio::task::JoinSet;
 const VIEW_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The other signers, and what this one does for them.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Cosigning {
-    cosigners: Vec<Arc<Cosigner>>,
+    /// Keys with the same cosigner use one connection. It closes with the last of them.
+    connections: watch::Sender<Vec<Weak<Cosigner>>>,
+    listens: bool,
     given: Arc<Given>,
     /// The keys whose share the other signers can ask for.
     pub(super) served: watch::Sender<BTreeMap<KeyId, Arc<SplitKey>>>,
 }
 
 impl Cosigning {
-    /// Starts to answer the other signers.
-    pub(super) fn start(config: &SignerConfig, process: &mut Process) -> Result<Self, StartError> {
-        let cosigners = cosigners_of(config, &process.tls, &process.me.signer)?;
-        let cosigning = Self { cosigners, given: Arc::default(), served: watch::Sender::default() };
-        if let Some(address) = config.listen.cosigners {
-            let service = Service { keys: cosigning.served.subscribe(), given: Arc::clone(&cosigning.given) };
-            let names = cosigning.cosigners.iter().map(|it| it.name.clone()).collect();
-            process.background.spawn(serve_cosigners(address, process.tls.clone(), names, service));
+    fn cosigners(&self) -> Vec<Arc<Cosigner>> {
+        self.connections.borrow().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Returns the cosigners of a key. With the first split key, this signer begins to answer others.
+    pub(super) fn open(
+        &mut self,
+        config: &SignerConfig,
+        key: &KeyConfig,
+        process: &mut Process,
+    ) -> Result<Vec<Arc<Cosigner>>, StartError> {
+        let mut all = self.cosigners();
+        let mut cosigners = open_cosigners(config.cosigners_of(key), &process.tls, &process.me.signer)?;
+        for cosigner in &mut cosigners {
+            match all
+                .iter()
+                .find(|open| open.name == cosigner.name && open.address.get() == cosigner.address.get())
+            {
+                Some(open) => *cosigner = Arc::clone(open),
+                None => all.push(Arc::clone(cosigner)),
+            }
         }
-        Ok(cosigning)
+        self.connections.send_replace(all.iter().map(Arc::downgrade).collect());
+
+        if !self.listens
+            && let Some(address) = config.cosigner_listener(key)
+        {
+            self.listens = true;
+            let service = Service { keys: self.served.subscribe(), given: Arc::clone(&self.given) };
+            process.background.spawn(serve_cosigners(address, process.tls.clone(), service));
+        }
+        Ok(cosigners)
     }
 
     /// Lets the signer use its share, if it has one. `watermark` has what it gave the share for.
     pub(super) fn connect(
-        &self,
+        cosigners: &[Arc<Cosigner>],
         signer: &Arc<LeasedSigner>,
         stored: &StoredKey,
         watermark: Option<Arc<Mutex<Watermark>>>,
@@ -67,7 +91,7 @@ impl Cosigning {
                 sessions.leader_silent_for().is_some_and(|time| time < VIEW_AGE_MAX)
             }),
             watermark: Some(watermark),
-            cosigners: self.cosigners.clone(),
+            cosigners: cosigners.to_vec(),
             timeout: signer.timing.key_store_timeout(),
             state_lock: Weak::clone(&signer.state_lock),
             lost: Box::new(move |reason| {
@@ -84,19 +108,19 @@ impl Cosigning {
 }
 
 /// Opens the connections to the other signers.
-pub(super) fn cosigners_of(
-    config: &SignerConfig,
+pub(super) fn open_cosigners(
+    cosigners: &[CosignerConfig],
     tls: &TlsMaterial,
     me: &SignerId,
 ) -> Result<Vec<Arc<Cosigner>>, StartError> {
-    if config.cosigners.iter().any(|cosigner| cosigner.name == *me) {
+    if cosigners.iter().any(|cosigner| cosigner.name == *me) {
         return Err(StartError::OwnCosigner { name: me.clone() });
     }
     let open = |cosigner: &CosignerConfig| {
         let invalid = || ConfigError::Split { problem: format!("cosigner {} is invalid", cosigner.name) };
         Ok(Cosigner::new(&cosigner.name, &cosigner.address, tls).map(Arc::new).ok_or_else(invalid)?)
     };
-    config.cosigners.iter().map(open).collect()
+    cosigners.iter().map(open).collect()
 }
 
 /// Without news from guard nodes and without a watermark, a share signs only trials.
@@ -123,12 +147,16 @@ pub(super) fn link_for_trials(
 
 impl Cosigning {
     pub(super) fn show(&self, page: &mut Page) {
-        if self.cosigners.is_empty() {
+        // Two keys may give one cosigner different addresses, but a page has each series once.
+        let mut cosigners = self.cosigners();
+        cosigners.sort_by(|left, right| left.name.cmp(&right.name));
+        cosigners.dedup_by(|left, right| left.name == right.name);
+        if cosigners.is_empty() {
             return;
         }
         let help = "Requests to other signers of split keys for their part of a signature, by outcome.";
         page.family("interlock_signer_share_requests_total", Kind::Counter, help);
-        for cosigner in &self.cosigners {
+        for cosigner in &cosigners {
             let name = cosigner.name.as_str();
             cosigner
                 .outcomes()
@@ -136,7 +164,7 @@ impl Cosigning {
         }
         let help = "Time from a request to another signer to its part of the signature.";
         page.family("interlock_signer_share_duration_seconds", Kind::Histogram, help);
-        for cosigner in &self.cosigners {
+        for cosigner in &cosigners {
             page.histogram(&[("cosigner", cosigner.name.as_str())], &cosigner.answered);
         }
         let help = "Requests of other signers for the share of this one, by outcome.";

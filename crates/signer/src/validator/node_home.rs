@@ -49,23 +49,27 @@ struct Genesis {
 
 /// The home directory of a node, as its configuration describes it.
 #[derive(Debug)]
-pub(crate) struct NodeHome {
+pub struct NodeHome {
     /// The address that a remote signer dials. Empty: the node signs with its own key file.
-    pub(crate) signer_address: String,
-    pub(crate) double_sign_check_height: i64,
-    pub(crate) key_file: PathBuf,
-    pub(crate) state_file: PathBuf,
+    pub signer_address: String,
+    pub double_sign_check_height: i64,
+    pub key_file: PathBuf,
+    pub state_file: PathBuf,
     pub(crate) genesis_file: PathBuf,
     databases: PathBuf,
 }
 
 impl NodeHome {
     /// Reads the configuration. An error is text, and names the file.
-    pub(crate) fn open(home: &Path) -> Result<Self, String> {
+    pub fn open(home: &Path) -> Result<Self, String> {
         let path = home.join("config/config.toml");
         let text = read_text(&path).map_err(|error| format!("{}: {error}", path.display()))?;
-        let node: NodeToml =
-            toml::from_str(&text).map_err(|error| format!("{}: {}", path.display(), error.message()))?;
+        Self::parse(home, &text).map_err(|error| format!("{}: {}", path.display(), error.message()))
+    }
+
+    /// `text` is the `config.toml` of `home`.
+    pub fn parse(home: &Path, text: &str) -> Result<Self, toml::de::Error> {
+        let node: NodeToml = toml::from_str(text)?;
         let file = |configured: Option<PathBuf>, default: &str| match configured {
             Some(path) if !path.as_os_str().is_empty() => home.join(path),
             _ => home.join(default),
@@ -83,7 +87,7 @@ impl NodeHome {
     }
 
     /// The chain ID in the genesis file. The rest of that file may be very long.
-    pub(crate) fn chain_id(&self) -> Result<String, String> {
+    pub fn chain_id(&self) -> Result<String, String> {
         let file = document::open(&self.genesis_file).map_err(|error| error.to_string())?;
         let genesis = document::json_stream(file, |parser, _| Genesis::deserialize(parser));
         Ok(genesis.map_err(|error| format!("no chain_id: {error}"))?.chain_id)
@@ -91,7 +95,7 @@ impl NodeHome {
 
     /// The process that has one of the node's databases open. `None`: no lock is visible. The node may still run, for
     /// example in another container or on a network file system.
-    pub(crate) fn running_process(&self) -> Option<u32> {
+    pub fn running_process(&self) -> Option<u32> {
         let locks = std::fs::read_to_string(LOCKS).ok()?;
         let databases = std::fs::read_dir(&self.databases).ok()?;
         databases.flatten().find_map(|database| {

@@ -160,6 +160,30 @@ async fn any_two_of_three_signers_sign_and_one_alone_does_not() {
 }
 
 #[tokio::test]
+async fn a_key_uses_only_its_own_cosigners_and_a_reload_moves_them() {
+    let (world, mut node) = (World::new().await, Node::bind().await);
+    let _beta = world.start("beta", None).await;
+    let mut config = world.config("alpha", Some(&node));
+    config.keys[0].cosigners = config.cosigners.clone();
+    let right = config.keys.clone();
+    config.keys[0].cosigners[0].address = format!("127.0.0.1:{}", world.ports[4]);
+    enroll(&config).await.unwrap();
+    let mut alpha = Signer::start(&config, None).await.unwrap();
+    world.wait_fit("beta", true).await;
+    world.wait_fit("alpha", false).await;
+
+    assert!(alpha.reload(&right).await.is_empty());
+    world.wait_fit("alpha", true).await;
+    world.rig.guard.grant(world.key, "alpha", alpha.holder().incarnation);
+    node.accept().await;
+    world.verify_vote(&node.vote(prevote(5, 1)).await.unwrap());
+
+    config.keys[0].cosigners[0].name = "delta".parse().unwrap();
+    assert!(alpha.reload(&config.keys).await[0].1.to_string().contains("restart needed"));
+    alpha.shutdown().await;
+}
+
+#[tokio::test]
 async fn a_standby_signs_the_same_vote_with_the_old_holder_as_its_cosigner() {
     let (world, mut node, mut other) = (World::new().await, Node::bind().await, Node::bind().await);
     let alpha = world.start("alpha", Some(&node)).await;
