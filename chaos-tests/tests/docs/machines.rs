@@ -305,10 +305,10 @@ impl Shared {
         ]
     }
 
-    /// `ssh root@ADDRESS COMMAND...`: runs the command on that host, like its shell.
-    fn ssh(&self, words: &[String]) -> (bool, Vec<u8>) {
+    /// `ssh [root@]ADDRESS COMMAND...`: runs the command on that host, like its shell.
+    fn ssh(&self, question: &Path, words: &[String]) -> (bool, Vec<u8>) {
         let (address, command) = words.split_first().expect("ssh says where to");
-        let address = address.strip_prefix("root@").expect("the page is root there");
+        let address = address.trim_start_matches("root@");
         let mut names = super::HOSTS.iter().map(|(name, _)| *name);
         let host = names.find(|name| self.host(name).address().to_string() == address).unwrap_or(address);
         let root = self.root(host);
@@ -316,7 +316,8 @@ impl Shared {
             return (false, b"No route to host\n".to_vec());
         }
 
-        let ended = self.shell(host, &root, &format!("set +e; {}", command.join(" ")), &[]);
+        let streams = format!("exec <{0}.input 2>{0}.errors", question.with_extension("").display());
+        let ended = self.shell(host, &root, &format!("{streams}; set +e; {}", command.join(" ")), &[]);
         let output = match String::from_utf8(ended.stdout) {
             // On a separate machine, there would be no directory above its paths.
             Ok(text) => text.replace(&root.display().to_string(), "").into_bytes(),
@@ -420,7 +421,7 @@ fn answer(shared: &Shared, question: &Path) {
     let words: Vec<String> = text.split_terminator('\0').map(str::to_owned).collect();
     let [host, program, arguments @ ..] = words.as_slice() else { panic!("{words:?}") };
     let deed = || match program.as_str() {
-        "ssh" => shared.ssh(arguments),
+        "ssh" => shared.ssh(question, arguments),
         "systemctl" => (shared.systemctl(host, arguments).success, Vec::new()),
         other => panic!("{other} does not ask"),
     };

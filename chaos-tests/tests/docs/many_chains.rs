@@ -1,6 +1,9 @@
 //! Follows the page about many chains, on the machines of the first page. Then it replaces a signer, and
 //! restores a backup that lacks the second chain.
 
+#[path = "own_hosts.rs"]
+mod own_hosts;
+
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
@@ -23,7 +26,9 @@ fn walk(lab: Lab) {
     super::install(&machines, super::FAR_APART);
     super::follow(&machines, super::SAVE);
     let _second = start_chain(&machines, ("osmosis", 8), &["alpha", "beta", "delta"], "127.0.0.1:26759");
-    for block in page::blocks(&super::read(PAGE)) {
+    let sections = ["Prepare once", "Add a chain", "Change signers and policies"];
+    for block in sections.iter().flat_map(|section| page::blocks(&super::read(&format!("{PAGE}#{section}"))))
+    {
         if block.text.contains("--validator") {
             add_with_failures(&machines, block.text.trim());
         } else if block.text.contains("--check") {
@@ -110,7 +115,7 @@ fn refuses(machines: &Machines, command: &str, cause: &str) {
 
 /// Makes mistakes, and then loses each connection of the script in turn. In between, the old validator signs again.
 fn add_with_failures(machines: &Machines, command: &str) {
-    refuses(machines, &command.replace("lib/osmosis", "lib/my-chain-3"), "is no node of osmosis-1");
+    refuses(machines, &command.replace("lib/osmosis", "lib/my-chain-3"), "has another key");
     refuses(machines, &command.replace("lib/osmosis", "lib/'$(id)'"), "use only letters");
     run(machines, "you", "echo other > osmosis.secrets/osmosis.key.json");
     refuses(machines, command, "is of another key");

@@ -12,24 +12,46 @@ use std::path::Path;
 
 /// Writes a request for the test, and waits for its answer. The names of hosts and the paths come from the environment.
 /// With `FAIL_AT`, the call of that number fails. With `FAIL_ON`, each call with that text fails.
-const ASK: &str = r#"#!/bin/sh
+const ASK: &str = r#"
 if [ -n "${FAIL_AT-}" ] && echo >> "$ROOT/calls" && [ "$(wc -l < "$ROOT/calls")" = "$FAIL_AT" ]; then
     echo "Connection closed" >&2; exit 255
 fi
 case "$*" in *"${FAIL_ON-no failure}"*) echo "Connection closed" >&2; exit 255;; esac
 question="$QUESTIONS/$$"
+case "$*" in *'cat >'* | *'tar -xf -'*) cat;; esac > "$question.input"
 mkfifo "$question.status"
 exec 3<> "$question.status"
 { printf '%s\0' "$HOST" "${0##*/}" "$@"; } > "$question.new"
 mv "$question.new" "$question.asked"
 read -r status <&3
 cat "$question.output"
+[ ! -e "$question.errors" ] || cat "$question.errors" >&2
+[ ! -s "$question.input" ] || move-paths "${1#root@}"
 rm "$question".*
 exit "$status"
 "#;
 
-/// `scp [-r] FILE... root@ADDRESS:PATH`, or one file in the other direction. Configurations in a host's directory
-/// contain the paths of that directory.
+/// With the file `ssh-user`, the configuration names that user, and no host accepts root. `ssh-calls` gets each call.
+const SSH: &str = r#"#!/bin/sh
+[ "$1" != -G ] || { echo "user $(cat "$ROOT/ssh-user" 2>/dev/null || echo root)"; exit; }
+while :; do case $1 in -T) shift;; -o) shift 2;; *) break;; esac; done
+printf 'ssh %s\n' "$*" >> "$ROOT/ssh-calls"
+[ -e "$ROOT/ssh-user" ] && wrong='root@*' || wrong='[0-9]*'
+case $1 in $wrong) echo "Permission denied" >&2; exit 255;; esac
+"#;
+
+/// The nodes of the toy chain always run.
+const SYSTEMCTL: &str =
+    "#!/bin/sh\ncase $* in *interlock-*) ;; *' junod') exit;; *) echo no such unit >&2; exit 1;; esac";
+const SUDO: &str = "#!/bin/sh\n[ \"$1\" = -nH ] || exit 2\nshift\nHOME=$ROOT exec \"$@\"\n";
+
+/// Configurations in a host's directory contain the paths of that directory.
+const MOVE_PATHS: &str = r#"#!/bin/sh
+find "$ROOTS/$1/etc" -name '*.toml*' -exec sed -i -e "s|\"/var/lib|\"$ROOTS/$1/var/lib|" \
+    -e "s|\"$ROOTS/[0-9.]*/|\"$ROOTS/$1/|" {} + 2>/dev/null || true
+"#;
+
+/// `scp [-r] FILE... root@ADDRESS:PATH`, or one file in the other direction.
 const SCP: &str = r#"#!/bin/sh
 set -eu
 [ "$1" = -r ] && shift
@@ -39,8 +61,7 @@ address=${1#root@}; path=${address#*:}; address=${address%%:*}
 case "$path" in /*) to="$ROOTS/$address$path";; *) to="$ROOTS/$address/$path";; esac
 case "$path" in */interlock) mkdir -p "$to";; *) mkdir -p "${to%/*}";; esac
 cp -r $sources "$to"
-find "$ROOTS/$address/etc" -name '*.toml*' -exec sed -i -e "s|\"/var/lib|\"$ROOTS/$address/var/lib|" \
-    -e "s|\"$ROOTS/[0-9.]*/|\"$ROOTS/$address/|" {} + 2>/dev/null || true
+move-paths "$address"
 "#;
 
 /// `cargo xtask packages` tests the package. Here, its directories are enough.
@@ -60,15 +81,17 @@ for file in $(find . -name '*.toml'); do mkdir -p "$to/${file%/*}"; sed "s|$root
 "#;
 
 /// The test has only one user.
-const RUNUSER: &str = "#!/bin/sh\n[ \"$1 $2 $3\" = \"-u interlock --\" ] || exit 2\nshift 3\nexec \"$@\"\n";
+const RUNUSER: &str = "#!/bin/sh\n[ \"$1 $3\" = \"-u --\" ] || exit 2\nshift 3\nexec \"$@\"\n";
 const CHOWN: &str = "#!/bin/sh\nexit 0\n";
 
 /// Writes the stand-ins into `directory`, together with `interlock`.
 pub(crate) fn write(directory: &Path, program: &Path) {
     fs::create_dir(directory).unwrap();
     for (name, text) in [
-        ("ssh", ASK),
-        ("systemctl", ASK),
+        ("ssh", &*format!("{SSH}{ASK}")),
+        ("systemctl", &format!("{SYSTEMCTL}{ASK}")),
+        ("sudo", SUDO),
+        ("move-paths", MOVE_PATHS),
         ("scp", SCP),
         ("rsync", RSYNC),
         ("apt-get", APT_GET),

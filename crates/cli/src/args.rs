@@ -103,6 +103,12 @@ pub(crate) enum Command {
     /// The script of `interlock setup --restore`: stop and read all machines, show a plan, and restore the cluster
     #[command(hide = true)]
     RestoreStep(StepArgs),
+    /// The decisions of the scripts add-KEY and remove-KEY
+    #[command(hide = true)]
+    KeyTask(crate::key_task::TaskArgs),
+    /// The checks of the script add-KEY on one machine; changes nothing
+    #[command(hide = true, subcommand)]
+    KeyProbe(crate::key_task::probe::ProbeCommand),
     /// Find what runs or is configured on this machine, and check all of it; changes nothing
     Doctor(DoctorArgs),
     /// Check configuration files

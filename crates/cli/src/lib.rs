@@ -28,6 +28,7 @@ mod input_file;
 mod input_file_tests;
 mod key;
 mod key_file;
+mod key_task;
 mod maintenance;
 mod manual;
 mod new_files;
@@ -106,6 +107,8 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Backup(command) => backup::run(&command).await,
         Command::Restore(args) => restore::run(&args).await,
         Command::RestoreStep(args) => Box::pin(setup::restore::step(args)).await,
+        Command::KeyTask(args) => Box::pin(key_task::run(&args)).await,
+        Command::KeyProbe(command) => key_task::probe::run(&command).await,
         Command::Doctor(args) => doctor::run(&args).await,
         Command::Config(ConfigCommand::Check(args)) => config_check::run(&args),
         Command::Plan(args) => plan::run(&args),

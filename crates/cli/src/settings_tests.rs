@@ -103,7 +103,7 @@ fn every_setting_has_a_line() {
     ] {
         let mut known = known::<SignerConfig>(section);
         let below: &[&str] = match section {
-            "[[key]]" => &["node", "store", "witness"],
+            "[[key]]" => &["cosigner", "node", "store", "witness"],
             "[tezos]" => &["https"],
             "[ethereum]" => &["https", "aws_secrets", "google_secrets", "azure_secrets", "witness"],
             _ => &[],

@@ -27,15 +27,15 @@ pub(super) fn check(keys: &[WantedKey]) -> Result<(), String> {
 }
 
 /// The checked `[[key]]` sections of `signer`, parsed and as they are written.
-pub(super) fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfig, toml::Table)>, String> {
+pub(crate) fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfig, toml::Table)>, String> {
     let mut sections = Vec::new();
-    for section in keys.iter().map(|key| &key.section) {
+    for WantedKey { section, line, .. } in keys {
         let name = &section.name;
         if let Some(unknown) = section.on.keys().find(|on| !section.signers.contains(on)) {
-            return Err(format!("key {name}: [key.on.{unknown}] is not for one of its signers"));
+            return Err(format!("line {line}, key {name}: [key.on.{unknown}] is not for one of its signers"));
         }
         let Some(mut table) = section.on.get(signer).cloned() else { continue };
-        let wrong = |problem: &str| format!("key {name}: [key.on.{signer}]: {problem}");
+        let wrong = |problem: &str| format!("line {line}, key {name}: [key.on.{signer}]: {problem}");
         let given = [
             ("name", Some(name.as_str().into())),
             ("chain_id", Some(section.chain_id.as_str().into())),
@@ -48,13 +48,14 @@ pub(super) fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfi
             }
             table.extend(value.map(|value| (setting.to_owned(), value)));
         }
-        sections
-            .push((table.clone().try_into::<KeyConfig>().map_err(|error| wrong(error.message()))?, table));
+        let key: KeyConfig = table.clone().try_into().map_err(|error| wrong(error.message()))?;
+        key.check().map_err(|error| wrong(&error.to_string()))?;
+        sections.push((key, table));
     }
 
     let mut taken = Taken::default();
     for (key, _) in &sections {
-        key.check().and_then(|()| taken.add(key)).map_err(|error| format!("[key.on.{signer}]: {error}"))?;
+        taken.add(key).map_err(|error| format!("[key.on.{signer}]: {error}"))?;
     }
     Ok(sections)
 }

@@ -1,6 +1,7 @@
 //! The keys file: the keys that a guard cluster should have. It cannot say what a key has signed, because such a
 //! statement is true only once.
 
+use super::signer_host::SignerHost;
 use crate::error::CliError;
 use crate::input_file;
 use crate::key::add::public_key;
@@ -19,19 +20,25 @@ use interlock_core::{
 };
 use interlock_messages::tezos;
 use interlock_proto::{Identity, Role, v1};
+use interlock_signer::check_threshold;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::num::NonZeroU32;
 use std::path::Path;
-use toml::toml;
+use toml::{Spanned, toml};
+
+/// As for each configuration.
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct KeysFile {
+pub(crate) struct KeysFile {
     /// No section can be appended to `key = []`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) key: Vec<KeySection>,
+    pub(super) key: Vec<Spanned<KeySection>>,
+    #[serde(default, skip_serializing)]
+    pub(super) signer: BTreeMap<Spanned<String>, SignerHost>,
 }
 
 /// `[[key]]`. A setting that is absent has the default of the protocol.
@@ -68,30 +75,67 @@ pub(crate) struct WantedKey {
     pub(crate) section: KeySection,
     pub(crate) policy: Policy,
     pub(crate) id: KeyId,
-    public_key: PublicKey,
+    pub(crate) public_key: PublicKey,
+    /// Those of its signers that have a `[signer.NAME]`.
+    pub(crate) hosts: BTreeMap<String, SignerHost>,
+    /// Where its section begins.
+    pub(crate) line: usize,
 }
 
 impl WantedKey {
-    /// As in the key files of CometBFT.
-    pub(crate) fn public_key_base64(&self) -> String {
-        BASE64.encode(self.public_key.as_bytes())
+    /// The warning for a split key that needs each of its signers.
+    pub(crate) fn warning(&self) -> Option<String> {
+        let KeySection { name, signers, on, .. } = &self.section;
+        let threshold = on.values().find_map(|table| table.get("store")?.get("threshold")?.as_integer())?;
+        (usize::try_from(threshold) == Ok(signers.len())).then(|| {
+            format!(
+                "warning: key {name} needs {threshold} of {threshold} shares, so it stops if one signer fails. \
+                 Add a signer; it needs no validator node"
+            )
+        })
     }
 }
 
 /// Reads and checks the whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<WantedKey>, CliError> {
     let (_, file) = ConfigFile::read::<KeysFile>(path).map_err(CommandError::from)?;
-    file.check().map_err(|problem| input_file::wrong(path, &problem))
+    let text = interlock_document::read_text(path, FILE_BYTES_MAX)
+        .map_err(|error| input_file::wrong(path, &error))?;
+    file.check(&text).map_err(|problem| input_file::wrong(path, &problem))
 }
 
 impl KeysFile {
     /// Adds the keys to an empty state. So the approval rules find wrong settings and keys that are there twice, before
     /// the guard cluster gets the first change.
-    pub(super) fn check(self) -> Result<Vec<WantedKey>, String> {
+    pub(crate) fn check(self, text: &str) -> Result<Vec<WantedKey>, String> {
+        let line_at = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+        let mut all_hosts = BTreeMap::<String, SignerHost>::new();
+        for (name, mut signer) in self.signer {
+            let line = line_at(name.span().start);
+            let name = name.into_inner();
+            let wrong = |problem: String| format!("line {line}, signer {name:?}: {problem}");
+            Identity::new(&name, Role::Signer).map_err(|error| wrong(error.to_string()))?;
+            signer.check(&name).map_err(wrong)?;
+            if let Some((other, _)) = all_hosts.iter().find(|(_, other)| other.host == signer.host) {
+                return Err(wrong(format!(
+                    "{other} has the same host: a machine has one signer, so use one name"
+                )));
+            }
+            all_hosts.insert(name, signer);
+        }
+
         let mut state = empty_state();
-        let check = |(index, mut section): (u64, KeySection)| {
-            section.complete_signers().map_err(|problem| format!("key {:?}: {problem}", section.name))?;
-            let wrong = |problem: &dyn std::fmt::Display| format!("key {:?}: {problem}", section.name);
+        let check = |(index, section): (u64, Spanned<KeySection>)| {
+            let line = line_at(section.span().start);
+            let mut section = section.into_inner();
+            let name = section.name.clone();
+            let wrong = |problem: &dyn std::fmt::Display| format!("line {line}, key {name:?}: {problem}");
+
+            let with_host = |signer: &String| Some((signer.clone(), all_hosts.get(signer)?.clone()));
+            let hosts = section.signers.iter().filter_map(with_host).collect();
+            section.complete_signers().map_err(|problem| wrong(&problem))?;
+            section.add_cosigners(&hosts).map_err(|problem| wrong(&problem))?;
+
             let mut add = section.parse().map_err(|error| wrong(&error))?;
             let policy = add.policy;
             let public_key = add.public_key.clone();
@@ -102,7 +146,9 @@ impl KeysFile {
             }
             let command = add.into_command(state.cluster());
             match state.apply_batch(index, std::slice::from_ref(&command)).pop() {
-                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id, public_key }),
+                Some(Verdict::Changed { .. }) => {
+                    Ok(WantedKey { section, policy, id, public_key, hosts, line })
+                }
                 Some(Verdict::Denied(denial)) => Err(wrong(&denial)),
                 _ => Err(wrong(&"it is in the file twice: remove one section")),
             }
@@ -156,6 +202,29 @@ impl KeySection {
                 None if has_place => {}
                 None => table.extend(toml! { key_file = (format!("{}.key.json", self.name)) }),
             }
+        }
+        Ok(())
+    }
+
+    /// The cosigners of a split key are its other signers. Without hosts, `[[cosigner]]` of each signer applies.
+    fn add_cosigners(&mut self, hosts: &BTreeMap<String, SignerHost>) -> Result<(), String> {
+        let is_split = |table: &toml::Table| table.get("store").and_then(|it| it.get("threshold")).is_some();
+        if hosts.is_empty() || !self.on.values().any(is_split) {
+            return Ok(());
+        }
+        if let Some(missing) = self.signers.iter().find(|signer| !hosts.contains_key(*signer)) {
+            return Err(format!("a split key needs the hosts of all its signers: add [signer.{missing}]"));
+        }
+        if let Some(threshold) = self.threshold {
+            check_threshold(threshold, hosts.len())
+                .map_err(|error| format!("{error}: correct `threshold` or `signers`"))?;
+        }
+
+        for (signer, table) in &mut self.on {
+            let others = hosts.iter().filter(|(name, _)| *name != signer);
+            let cosigners = others
+                .map(|(name, host)| toml! { name = (name.as_str()) address = (host.cosigner_address()) });
+            table.entry("cosigner").or_insert(cosigners.collect::<Vec<_>>().into());
         }
         Ok(())
     }

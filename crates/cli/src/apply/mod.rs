@@ -3,6 +3,7 @@
 pub(crate) mod chain_files;
 pub(crate) mod file;
 mod plan;
+pub(crate) mod signer_host;
 #[cfg(test)]
 mod tests;
 
@@ -10,10 +11,10 @@ use crate::confirm::ConfirmArgs;
 use crate::error::CliError;
 use crate::input_file;
 use crate::new_files::{NewFile, replace_all};
-use crate::operator::{OperatorArgs, connect, reason, require_none_refused};
+use crate::operator::{OperatorArgs, connect, operator_config, reason, require_none_refused};
 use crate::output::{self, OutputFormat};
 use crate::pki::PkiError;
-use crate::script::KeyScript;
+use crate::script::{KeyAction, KeyScript};
 use clap::Args;
 use file::{KeySection, KeysFile, WantedKey};
 use interlock_client::{OperatorClient, OperatorError};
@@ -46,6 +47,12 @@ pub(crate) struct ApplyArgs {
     /// Write the script add-KEY, which installs this new key on its signers. With --signer: write only its chain file
     #[arg(long, value_name = "KEY", conflicts_with = "print")]
     add: Option<String>,
+    /// Write the script remove-KEY, which retires this key and deletes it from its signers
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["print", "add", "signer"])]
+    remove: Option<String>,
+    /// List the signers that have a host; JSON also has the signer.toml for an empty host. Needs no guard cluster
+    #[arg(long, conflicts_with_all = ["print", "check", "add", "remove", "signer"])]
+    hosts: bool,
     /// Reason, for the audit trail
     #[arg(long, default_value = "interlock apply")]
     reason: String,
@@ -69,7 +76,10 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
     let mut wanted = file::read(path)?;
     let wrong = |problem| input_file::wrong(path, &problem);
     chain_files::check(&wanted).map_err(wrong)?;
-    if let Some(name) = &args.add {
+    if args.hosts {
+        return signer_host::list(&wanted, &operator_config(&args.operator)?.1.guard, args.output);
+    }
+    if let Some(name) = args.add.as_ref().or(args.remove.as_ref()) {
         wanted.retain(|key| key.section.name == *name);
         let key =
             wanted.first().ok_or_else(|| wrong(format!("it has no key {name:?}: add its section first")))?;
@@ -95,6 +105,7 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
         output::show(args.output, &paths, |paths| paths.iter().map(line).collect())?;
         return remaining(if args.check { paths.len() } else { 0 });
     }
+    wanted.iter().filter_map(WantedKey::warning).for_each(|warning| output::note(&warning));
     let client = connect(&args.operator)?;
     let found = client.list_keys().await?.keys;
     let steps = plan::plan(&wanted, &found).map_err(wrong)?;
@@ -124,16 +135,23 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
 
 fn write_script(args: &ApplyArgs, path: &Path, key: &WantedKey) -> Result<(), CliError> {
     let wrong = |problem: String| input_file::wrong(path, &problem);
-    let mut sections = Vec::new();
-    for signer in &key.section.signers {
-        let Some((section, _)) =
-            chain_files::sections(std::slice::from_ref(key), signer).map_err(wrong)?.pop()
-        else {
-            return Err(wrong(format!("key {}: give `node`, or [key.on.{signer}]", key.section.name)));
-        };
-        sections.push((signer.as_str(), section));
+    crate::key_task::listed_signers(path, key).map_err(wrong)?;
+    let (action, options) = match args.remove {
+        Some(_) => (KeyAction::Remove, "--reason TEXT"),
+        None => (KeyAction::Add, "--validator HOST:HOME --service UNIT --comet-rpc http://OTHER_NODE:26657"),
+    };
+    if let (KeyAction::Add, Some(warning)) = (action, key.warning()) {
+        output::note(&warning);
     }
-    let script = KeyScript { sections, listed: Some((path, key)) };
+
+    let KeySection { name, chain_id, signers, .. } = &key.section;
+    let script = KeyScript {
+        action,
+        name: name.clone(),
+        chain_id: chain_id.clone(),
+        signers: signers.clone(),
+        keys_file: Some(path),
+    };
     let text = script.render().map_err(|error| wrong(error.to_string()))?;
     if args.check {
         return Ok(());
@@ -142,9 +160,7 @@ fn write_script(args: &ApplyArgs, path: &Path, key: &WantedKey) -> Result<(), Cl
     let name = script.file_name();
     replace_all(Path::new("."), &[NewFile { path: Path::new(".").join(&name), mode: 0o644, text: &text }])
         .map_err(PkiError::from)?;
-    output::note(&format!(
-        "stop the old signer, then run: sh {name} --validator HOST:HOME --comet-rpc http://OTHER_NODE:26657"
-    ));
+    output::note(&format!("next, run: sh {name} {options}"));
     output::show(args.output, &[&name], |_| format!("write {name}\n"))
 }
 
@@ -215,7 +231,7 @@ fn view<'a>(step: &Step<'a>, path: &Path) -> StepView<'a> {
             (&section.name, "waits", vec![format!("state its signing history once: `{command}`")])
         }
         Step::Unlisted(key) => {
-            (&key.name, "unlisted", vec!["it stays: add it to the file, or retire it".into()])
+            (&key.name, "unlisted", vec!["it stays as it is. If it is yours, add it to the file".into()])
         }
         Step::Retired(key) => {
             (&key.name, "retired", vec!["it never signs again: remove it from the file".into()])
@@ -235,11 +251,14 @@ async fn print(args: &ApplyArgs) -> Result<(), CliError> {
 fn render_file(mut keys: Vec<v1::Key>) -> Result<String, CliError> {
     keys.retain(plan::belongs_in_file);
     keys.sort_by(|left, right| left.name.cmp(&right.name));
-    let file = KeysFile { key: keys.iter().filter_map(KeySection::describe).collect() };
+    let sections = keys.iter().filter_map(KeySection::describe).map(|key| toml::Spanned::new(0..0, key));
+    let file = KeysFile { key: sections.collect(), ..KeysFile::default() };
     let mut text = toml::to_string(&file).map_err(CliError::answer)?;
 
     // The filter of all output escapes hidden characters, but TOML reads escapes only in double quotes, as JSON has.
-    for chain_id in file.key.iter().map(|key| key.chain_id.as_str()).filter(|id| id.contains(is_hidden)) {
+    for chain_id in
+        file.key.iter().map(|key| key.get_ref().chain_id.as_str()).filter(|id| id.contains(is_hidden))
+    {
         let written = format!("\nchain_id = {}\n", toml::Value::from(chain_id));
         let double_quoted = format!("\nchain_id = {}\n", serde_json::Value::from(chain_id));
         text = text.replace(&written, &double_quoted);

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 const COMET_KEY: &str = "jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA=";
 
 fn parse(text: &str) -> Result<Vec<WantedKey>, String> {
-    toml::from_str::<KeysFile>(text).map_err(|error| error.to_string())?.check()
+    toml::from_str::<KeysFile>(text).map_err(|error| error.to_string())?.check(text)
 }
 
 /// A section of key number `number`. Its protocol follows from the number.

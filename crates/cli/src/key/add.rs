@@ -9,7 +9,7 @@ use crate::key::signer_names::unknown_signers;
 use crate::operator::{argument, check_signers, connect, wrong_argument, wrong_option};
 use crate::output;
 use crate::signing_history::{claim, parse_root, protocol};
-use interlock_client::KeyState;
+use interlock_client::{KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::generic::GenericClaim;
@@ -50,7 +50,23 @@ struct Subject {
     read: bool,
 }
 
+/// Whether the guard cluster lets this operator add the key. Nothing changes.
+pub(crate) async fn check_rights(client: &OperatorClient, args: KeyAddArgs) -> Result<(), CliError> {
+    let (args, _) = with_keys_file(args)?;
+    Ok(client.check_add_key(request(&args, &subject(&args)?)?).await?)
+}
+
 pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
+    // Operators add thousands of Ethereum keys at once. For each of them, the check would read the list of all keys.
+    add_key(args, args.protocol != ProtocolName::Ethereum).await
+}
+
+/// For a script that has seen the certificate of each signer. A question would keep the validator stopped.
+pub(crate) async fn add_with_known_signers(args: &KeyAddArgs) -> Result<(), CliError> {
+    add_key(args, false).await
+}
+
+async fn add_key(args: &KeyAddArgs, checks_signers: bool) -> Result<(), CliError> {
     let (args, primary) = &with_keys_file(args.clone())?;
     let subject = subject(args)?;
     let request = request(args, &subject)?;
@@ -61,11 +77,7 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
     };
     let client = connect(&args.operator)?;
     super::lift_quarantine::check_cluster(&client, args.old_cluster.cluster_id).await?;
-    // Operators add thousands of Ethereum keys at once. For each of them, this check would read the list of all keys.
-    let unknown = match args.protocol {
-        ProtocolName::Ethereum => None,
-        _ => unknown_signers(&client, &args.signers).await,
-    };
+    let unknown = if checks_signers { unknown_signers(&client, &args.signers).await } else { None };
     if let Some(unknown) = &unknown {
         output::note(unknown);
     }

@@ -21,7 +21,7 @@ const IN_FLIGHT_BLOCKS: u64 = 1;
 const BLOCKS: u64 = 2;
 /// Far above any key file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("whose").required(true).args(["validator", "public_key"])))]

@@ -1,5 +1,5 @@
 # Interlock wrote the variables above. These functions are the same in all its scripts; the steps follow below.
-# shellcheck shell=sh disable=SC2029,SC2034
+# shellcheck shell=sh disable=SC2029,SC2034,SC2094
 set -efu
 here=$(dirname "$0")
 etc=/etc/interlock
@@ -11,23 +11,89 @@ fail() { echo "error: $*" >&2; exit 1; }
 # plain TEXT: another shell will read it.
 plain() {
     case $(printf %s "$1" | tr -d '[]') in
-        '' | *[!A-Za-z0-9_./:+=-]*) fail "'$1': use only letters, digits and - _ . / in paths and hosts" ;;
+        '' | -* | *[!A-Za-z0-9_./:+=-]*) fail "'$1': use only letters, digits and - _ . / in paths and hosts" ;;
     esac
 }
 
-# Only the next three functions reach other machines.
-# on HOST COMMAND...: $seconds limits its time.
+# Each host gets one connection. Scripts that this one starts use the same connections.
+hang_up() { :; }
+if [ -z "${INTERLOCK_LOGINS-}" ]; then
+    # The path of a socket must be short.
+    INTERLOCK_LOGINS=$(env -u TMPDIR mktemp -d)
+    export INTERLOCK_LOGINS
+    hang_up() {
+        find "$logins" -type s -exec ssh -F none -O exit -S {} any ';' 2>/dev/null || true
+        rm -rf "$logins"
+    }
+fi
+logins=$INTERLOCK_LOGINS
+trap hang_up EXIT
+trap 'exit 1' HUP INT TERM
+
+# connect HOST LOGIN COMMAND: only this function reaches other machines. $seconds limits its time.
 seconds=
-on() { to=$(echo "$1" | tr -d '[]'); shift; ${seconds:+timeout --foreground "$seconds"} ssh "root@$to" "$@"; }
+connect() {
+    # A jump host gets no options, but it gets the file.
+    if grep -q '^proxyjump ' "$logins/$1.settings"; then set -- -F "$logins/$1.config" "$2" "$3"; else shift; fi
+    ${seconds:+timeout --foreground "$seconds"} ssh -T -o ControlMaster=auto -o ControlPersist=600 -o "ControlPath=$logins/%C" "$@"
+}
 
-# upload FILE_OR_DIRECTORY HOST PATH
-upload() { scp -r "$1" "root@$2:$3"; }
+# log_in HOST: tries the user of your ssh configuration, then root. If that names no user: root, then your own name.
+log_in() {
+    umask 077
+    printf '%s\n' 'ControlMaster auto' 'ControlPersist 600' "ControlPath $logins/%C" 'Include ~/.ssh/config /etc/ssh/ssh_config' >"$logins/$1.config"
+    printf '%s\n' "Include $logins/$1.config" 'User root' >"$logins/$1.default"
+    ssh -G -F "$logins/$1.default" "$1" >"$logins/$1.settings" 2>/dev/null || true
+    if grep -qx 'user root' "$logins/$1.settings"; then order="root@$1 $1"; else order="$1 root@$1"; fi
 
-# download HOST PATH FILE
-download() { scp "root@$1:$2" "$3"; }
+    : >"$logins/$1.log"
+    for login in $order; do
+        as_root "$1" "$login" true >>"$logins/$1.log" 2>&1 && echo "$login" >"$logins/$1.login" && return
+        # Another user does not help if the host does not answer.
+        [ $? != 255 ] || grep -Eq 'Permission denied|authentication failures' "$logins/$1.log" || break
+    done
+    cat "$logins/$1.log" >&2
+    fail "cannot work as root on $1: check that 'ssh $1 sudo -n true' succeeds. Set User, Port and ProxyJump in ~/.ssh/config"
+}
+
+# as_root HOST LOGIN COMMAND
+as_root() {
+    case $2 in
+        root@*) connect "$@" ;;
+        *) connect "$1" "$2" "sudo -nH sh -c 'cd || exit; $(printf %s "$3" | sed "s/'/'\\\\''/g")'" ;;
+    esac
+}
+
+# on HOST COMMAND...: runs it as root.
+on() (
+    to=$(echo "$1" | tr -d '[]')
+    shift
+    [ -s "$logins/$to.login" ] ||
+        (flock 8; [ -s "$logins/$to.login" ] || log_in "$to" 8>&-) 8>"$logins/$to.lock" </dev/null || exit 255
+    as_root "$to" "$(cat "$logins/$to.login")" "$*"
+)
+
+# upload FILE_OR_DIRECTORY HOST PATH: a file that exists keeps its owner and its mode.
+upload() {
+    if [ -d "$1" ]; then
+        archive=$(mktemp -p "$logins") && tar -cf "$archive" -C "$1" . &&
+            on "$2" "tar -xf - --no-same-owner --no-overwrite-dir -C $3" <"$archive" && rm "$archive"
+    else
+        on "$2" "test -e $3 || install -m $(stat -Lc %a "$1") /dev/null $3 && cat >$3" <"$1"
+    fi
+}
 
 # stage FILE HOST PATH: the service can read PATH.part afterwards.
-stage() { upload "$1" "$2" "$3.part" && on "$2" "chmod 600 $3.part && chown interlock: $3.part && sync $3.part"; }
+stage() { on "$2" "install -m 600 /dev/null $3.part && cat >$3.part && chown interlock: $3.part && sync $3.part" <"$1"; }
+
+# put_certificate DIRECTORY HOST OWNER: one call replaces both files. A service cannot start with a new key and an old certificate.
+put_certificate() {
+    stage "$1/$3.key" "$2" "$etc/$3.key" && stage "$1/$3.pem" "$2" "$etc/$3.pem" &&
+        on "$2" "mv $etc/$3.key.part $etc/$3.key && mv $etc/$3.pem.part $etc/$3.pem"
+}
+
+# announce OPTION...: an older rule version refuses it, which stops no task.
+announce() { interlock announce "$@" >/dev/null 2>&1 || echo "note: this work is not announced, so it may page" >&2; }
 
 # put FILE HOST PATH: the service gets the whole file, or keeps the old one.
 put() { stage "$@" && on "$2" "mv $3.part $3"; }
@@ -66,10 +132,11 @@ require_free() {
     done
 }
 
+install_package() { upload interlock.deb "$1" interlock.deb && on "$1" apt-get install -y ./interlock.deb; }
+
 # install_files DIRECTORY HOST CA
 install_files() {
-    upload interlock.deb "$2" interlock.deb
-    on "$2" apt-get install -y ./interlock.deb
+    install_package "$2"
     upload "$1/." "$2" "$etc"
     upload "$3" "$2" "$etc/ca.pem"
     on "$2" "rm -f $etc/install && chown -R interlock: $etc"

@@ -63,8 +63,8 @@ if [ -n "$reshare" ]; then
     for other in $cosigners; do on "$other" true || fail "new shares need all signers, and $other does not answer"; done
     # After an error too: if no new shares were made, the old ones sign again.
     start() { for other in $cosigners; do on "$other" systemctl start interlock-signer || missed="$missed $other"; done; }
-    trap start EXIT
-    trap 'exit 1' HUP INT TERM
+    trap 'start; hang_up' EXIT
+    announce --for 15m --reason "new shares" --config "$operator" -- $reshare
     for other in $host $cosigners; do on "$other" systemctl stop interlock-signer; done
     for key in $reshare; do
         made=$(for other in $host $cosigners; do
@@ -75,8 +75,9 @@ if [ -n "$reshare" ]; then
             *failed* | *fingerprint*fingerprint*) fail "the new shares of $key are not complete: repeat this command" ;;
         esac
     done
-    trap - EXIT && start
+    trap hang_up EXIT && start
+    announce --for 2m --reason "new shares" --config "$operator" -- $reshare
 fi
-if [ -e "$here/signer.toml" ] && ! signer_runs "$host"; then start_signer "$host"; fi
+if [ -n "$has_keys" ] && ! signer_runs "$host"; then start_signer "$host"; fi
 [ -z "$missed" ] || fail "$host is installed, but these machines were not updated:$missed. Repeat this command"
 echo "$host is installed. Delete $here: it has the keys of its certificates"

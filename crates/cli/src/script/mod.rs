@@ -3,7 +3,7 @@
 
 mod key;
 
-pub(crate) use key::KeyScript;
+pub(crate) use key::{KeyAction, KeyScript};
 
 use interlock_core::text::{is_hidden, word};
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub(crate) enum Task {
 /// A value that would be more than text for the shell of another machine.
 #[derive(Debug, thiserror::Error)]
 #[error("{0:?}: use only letters, digits and - _ . / in paths and hosts")]
-pub(crate) struct NotPlain(String);
+pub(crate) struct NotPlain(pub(crate) String);
 
 /// The variables of a script.
 #[derive(Default)]
@@ -78,7 +78,7 @@ impl Script {
 
 /// Joins words that other shells read.
 pub(crate) fn plain_line(words: &[String]) -> Result<String, NotPlain> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:[]".contains(&byte);
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:[]+=@".contains(&byte);
     match words.iter().find(|word| !word.bytes().all(is_plain)) {
         Some(wrong) => Err(NotPlain(wrong.clone())),
         None => Ok(words.join(" ")),

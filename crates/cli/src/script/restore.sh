@@ -12,8 +12,7 @@ flock -n 9 || fail "another run of this script has not ended"
 rm -rf "$run"
 mkdir -m 700 "$run"
 lanes='' missed=''
-trap 'kill $lanes 2>/dev/null || true; rm -rf "$run"' EXIT
-trap 'exit 1' HUP INT TERM
+trap 'kill $lanes 2>/dev/null || true; rm -rf "$run"; hang_up' EXIT
 
 # job FUNCTION HOST NAME ARGUMENT...: shows the output only after a failure.
 job() {
@@ -141,6 +140,7 @@ echo "3. Starting the first guard node"
 each stop || fail "stop these services, and repeat this command"
 each install_guard first-guard || fail "no key signs yet: fix the cause above, and repeat this command"
 step wait "$@"
+announce --all --for 15m --reason restore --config "$operator"
 
 echo "4. Enrolling the signers"
 each enroll || missed=yes

@@ -25,7 +25,7 @@ pub(crate) struct SetupArgs {
     #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present_any = ["machines", "like", "restore"])]
     pub(crate) guards: Vec<GuardArg>,
     /// A signer, the host where the other signers of a split key reach it, and where it stands; in order of priority
-    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present_any = ["machines", "like", "restore"])]
+    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]")]
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
@@ -74,7 +74,7 @@ pub(crate) struct SetupArgs {
 pub(crate) struct OneMachineArgs {
     /// Write only the directory of one --machine, --guard or --signer, from the cluster and from the settings of
     /// this machine or directory
-    #[arg(long, value_name = "root@HOST|DIR", group = "existing")]
+    #[arg(long, value_name = "USER@HOST|DIR", group = "existing")]
     pub(crate) like: Option<String>,
     /// After the loss of a majority: write a script that restores the cluster on all machines, from a surviving guard
     /// node or from --backup. Give --guard, --machine and --signer only if machines are replaced, and --like for
@@ -223,7 +223,7 @@ fn with_region(text: &str) -> Result<(&str, Option<String>), String> {
 
 /// Checks a host name or an address without a port. It is written between quotes into a file, so it must not contain a
 /// quote.
-fn check_host(host: &str) -> Result<String, String> {
+pub(crate) fn check_host(host: &str) -> Result<String, String> {
     let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
     if let Ok(address) = inner.parse::<Ipv6Addr>() {
         // The usual form of the address, so that two spellings of one address are equal.
@@ -234,7 +234,10 @@ fn check_host(host: &str) -> Result<String, String> {
             "the host is {host:?}: an address with a zone works only on one machine; give another"
         ));
     }
-    if host.len() > HOST_BYTES_MAX || host_and_port(&format!("{host}:1")).is_none() {
+    if host.contains('@') {
+        return Err(format!("the host is {host:?}: leave out the user, and set `User` in ~/.ssh/config"));
+    }
+    if host.len() > HOST_BYTES_MAX || host.starts_with('-') || host_and_port(&format!("{host}:1")).is_none() {
         return Err(format!("the host is {host:?}: give a name or an address, without a port"));
     }
     Ok(host.to_owned())

@@ -7,13 +7,13 @@ use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
 use interlock_core::book::RULES_NEWEST;
+pub(super) use interlock_signer::COSIGNER_PORT;
 use std::net::Ipv4Addr;
 
 const PEER_PORT: u16 = 7400;
 const CLIENT_PORT: u16 = 7401;
 const HTTPS_PORT: u16 = 7403;
-pub(super) const COSIGNER_PORT: u16 = 7405;
-pub(super) const CHAIN_DIR: &str = "chains";
+pub(crate) const CHAIN_DIR: &str = "chains";
 /// Up to this round trip, the default timing of a guard node is right.
 const DEFAULT_TIMING_RTT_MS: u64 = 30;
 /// Up to this round trip, the default timing of a signer is right.
@@ -48,7 +48,7 @@ pub(super) fn node(own: &GuardArg, guards: &[GuardArg], cluster: ClusterId, args
 
 /// The listen address for all interfaces of a machine. The one of IPv6 also accepts IPv4. It is used for host names
 /// too, because they may resolve to either.
-pub(super) fn any_address(host: &str) -> &'static str {
+pub(crate) fn any_address(host: &str) -> &'static str {
     if host.parse::<Ipv4Addr>().is_ok() { "0.0.0.0" } else { "[::]" }
 }
 

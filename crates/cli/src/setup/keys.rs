@@ -24,6 +24,9 @@ pub(super) struct Keys {
 pub(super) fn plan(args: &SetupArgs, signers: &[SignerArg]) -> Result<Keys, CliError> {
     let same_for_all = |text: String| Keys { sections: vec![text; signers.len()], ..Keys::default() };
     let has_options = args.split || !args.nodes.is_empty() || !args.from.is_empty();
+    if signers.is_empty() && (has_options || !args.keys.is_empty()) {
+        return Err(argument("--signer", "a key needs signers: add --signer NAME=HOST"));
+    }
     match &args.keys[..] {
         [] if !has_options => return Ok(same_for_all(config_files::NO_KEY.to_owned())),
         [] if args.from.is_empty() => return Err(argument("--split, --node", "add --key NAME=CHAIN_ID")),

@@ -16,7 +16,7 @@ pub(crate) mod replace;
 pub(crate) mod restore;
 mod scripts;
 
-pub(crate) use config_files::node_name;
+pub(crate) use config_files::{CHAIN_DIR, any_address, node_name};
 pub(crate) use nodes::is_local;
 
 use crate::error::CliError;
@@ -239,7 +239,10 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
     ));
     // The files of all cosigners give the same remarks.
     let mut seen = BTreeSet::new();
-    keys.remarks.iter().filter(|remark| seen.insert(*remark)).for_each(|remark| output::note(remark));
+    let key_script = scripts::first_key(args, shares);
+    if key_script.is_none() {
+        keys.remarks.iter().filter(|remark| seen.insert(*remark)).for_each(|remark| output::note(remark));
+    }
     if keys.is_split {
         output::note("open port 7405 between the signers");
         for SignerArg { name, .. } in signers.iter().filter(|signer| signer.host.is_none()) {
@@ -251,12 +254,15 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
 
     let Some(operator) = shares.iter().find(|share| share.identity.role == Role::Operator) else { return };
     let directory = word(directory);
-    let second = match scripts::first_key(args, shares) {
+    let second = match key_script {
         Some(key) => format!(
-            "Stop the validator. This script then does all that is said above about its key:\n\n\
-             sh {directory}/{} --validator HOST:HOME --comet-rpc http://OTHER_NODE:26657",
+            "Move the key. This script prepares the signers, and stops the validator last:\n\n\
+             sh {directory}/{} --validator HOST:HOME --service UNIT --comet-rpc http://OTHER_NODE:26657",
             key.file_name()
         ),
+        None if signers.is_empty() => {
+            "Add each chain with its hosts: docs/operating/many-chains.md".to_owned()
+        }
         None if args.from.is_empty() => {
             "Add the keys and start the signers: docs/operating/keys.md".to_owned()
         }

@@ -46,6 +46,12 @@ pub(super) struct Plan {
 }
 
 impl Present<'_> {
+    /// Whether the keys file gives this signer a key that is not added yet.
+    fn awaits_key(&self, signer: &String) -> bool {
+        let mut own = self.wanted.iter().flatten().filter(|key| key.section.signers.contains(signer));
+        own.any(|key| self.keys.iter().all(|added| added.name != key.section.name))
+    }
+
     fn is_lost(&self, name: &impl ToString) -> bool {
         self.args.one.lost.contains(&name.to_string())
     }
@@ -54,9 +60,17 @@ impl Present<'_> {
 impl Plan {
     fn empty() -> Self {
         let mut plan = Self::default();
-        for optional in
-            ["guards", "data_dir", "join", "shares", "split_keys", "cosigners", "old_address", "new_address"]
-        {
+        for optional in [
+            "guards",
+            "data_dir",
+            "join",
+            "shares",
+            "split_keys",
+            "cosigners",
+            "old_address",
+            "new_address",
+            "has_keys",
+        ] {
             plan.set(optional, [""]);
         }
         plan
@@ -204,8 +218,15 @@ impl Plan {
         let is_used =
             |key: &&v1::Key| key.signers.contains(name) && KeyState::from(*key) != KeyState::Retired;
         let mut keys: Vec<_> = now.keys.iter().filter(is_used).collect();
-        if keys.is_empty() {
-            return Err(format!("no key has the signer {name}: register it with `interlock key signers`"));
+        if !keys.is_empty() {
+            self.set("has_keys", ["yes"]);
+        } else if now.awaits_key(name) {
+            self.notes
+                .push(format!("{name} starts with its first key: add that with `interlock apply --add`"));
+        } else {
+            return Err(format!(
+                "no key has the signer {name}: register it with `interlock key signers`, or give --keys-file with its new key"
+            ));
         }
         // These keys have no section.
         keys.retain(|key| key.lease_ttl_ms.is_none() && key.protocol != Protocol::Ethereum.name());
@@ -221,7 +242,13 @@ impl Plan {
                 None => like::chain_file(key, &now.like, (&model, name), &now.args.nodes)?.to_string(),
             };
             let file: Table = content.parse().map_err(|_| "a chain file is not TOML")?;
-            if let Some(share) = like::share_file(&file, key)? {
+            let share = like::share_file(&file, key)?;
+            if sections(&file, "key").any(|section| section.contains_key("cosigner")) {
+                self.notes.push(format!(
+                    "if {name} has a new host, write it into the keys file, and run `sh add-{} --update`",
+                    key.name
+                ));
+            } else if let Some(share) = share {
                 shares.insert(on_machine(share), &key.name);
                 cosigners.extend(key.signers.iter().filter(|other| *other != name));
             }

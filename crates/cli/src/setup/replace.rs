@@ -25,10 +25,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// A signer counts as lost if it was unreachable for this long.
-const LOST_AFTER_MS: u64 = 2_000;
+pub(crate) const LOST_AFTER_MS: u64 = 2_000;
 /// Prints the name and the text of each configuration in the working directory.
 const PRINT_SETTINGS: &str = r#"for f in node.toml signer.toml */*.toml; do
-    [ ! -f "$f" ] || { printf '%s\0' "$f" && cat "$f" && printf '\0'; } || exit; done"#;
+    [ ! -f "$f" ] || { printf "%s\0" "$f" && cat "$f" && printf "\0"; } || exit; done"#;
+/// Only root and the group of the services can read the settings.
+const SUDO_IF_NEEDED: &str = "$(test -r /etc/interlock || echo sudo -n)";
 
 pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     let OneMachineArgs { authority, config, keys_file, backup, .. } = &args.one;
@@ -80,7 +82,7 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
 }
 
 /// Returns the path of its `ca.pem`.
-pub(super) fn check_authority(authority: &Path, operator: &TlsFiles) -> Result<PathBuf, CliError> {
+pub(crate) fn check_authority(authority: &Path, operator: &TlsFiles) -> Result<PathBuf, CliError> {
     let ca = authority.join("ca.pem");
     let trusted = |path: &Path| certificates_in(read_file(path).ok()?.as_bytes()).ok();
     pki::read_authority(authority)?;
@@ -134,7 +136,9 @@ pub(super) fn read_settings(like: &str) -> Result<Files, CliError> {
     let is_remote = like.contains('@') && !like.contains('/') && !like.starts_with('-');
     let mut command = Command::new(if is_remote { "ssh" } else { "sh" });
     match is_remote {
-        true => command.args([like, "cd /etc/interlock &&", PRINT_SETTINGS]),
+        true => {
+            command.args([like, SUDO_IF_NEEDED, "sh -c", &format!("'cd /etc/interlock && {PRINT_SETTINGS}'")])
+        }
         false => command.args(["-c", PRINT_SETTINGS]).current_dir(like),
     };
     let printed = command.stderr(Stdio::inherit()).output().map_err(|error| failed(&error))?;

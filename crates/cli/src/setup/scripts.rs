@@ -4,7 +4,7 @@ use super::args::SetupArgs;
 use super::{Share, argument};
 use crate::error::CliError;
 use crate::pki::file_stem;
-use crate::script::{KeyScript, MACHINES_FILE, Script, Task};
+use crate::script::{KeyAction, KeyScript, MACHINES_FILE, Script, Task};
 use interlock_proto::Role;
 use interlock_signer::SignerConfig;
 use std::collections::BTreeMap;
@@ -36,12 +36,19 @@ pub(super) fn files(args: &SetupArgs, shares: &[Share]) -> Result<BTreeMap<Strin
 }
 
 /// `None` unless the cluster begins with one CometBFT validator that had no remote signer.
-pub(super) fn first_key<'a>(args: &SetupArgs, shares: &'a [Share]) -> Option<KeyScript<'a>> {
-    let mut sections = Vec::new();
-    for signer in shares.iter().filter(|share| share.identity.role == Role::Signer) {
-        let mut config =
-            toml::from_str::<SignerConfig>(&signer.text).ok().filter(|config| config.tezos.is_none())?;
-        sections.push((signer.identity.name.as_str(), config.keys.pop()?));
+pub(super) fn first_key(args: &SetupArgs, shares: &[Share]) -> Option<KeyScript<'static>> {
+    let signers = || shares.iter().filter(|share| share.identity.role == Role::Signer);
+    let config = toml::from_str::<SignerConfig>(&signers().next()?.text).ok()?;
+    if !args.is_one_validator() || config.tezos.is_some() {
+        return None;
     }
-    args.is_one_validator().then_some(KeyScript { sections, listed: None })
+
+    let key = config.keys.first()?;
+    Some(KeyScript {
+        action: KeyAction::Add,
+        name: key.name.to_string(),
+        chain_id: key.chain_id.to_string(),
+        signers: signers().map(|signer| signer.identity.name.clone()).collect(),
+        keys_file: None,
+    })
 }

@@ -35,7 +35,7 @@ impl SignerConfig {
         names(one) == names(other)
     }
 
-    /// Where this signer answers cosigners. `[[key.cosigner]]` has a default, so that a chain file is enough for a split key.
+    /// Where this signer answers cosigners. `[[key.cosigner]]` has a default, so a chain file is enough.
     pub fn cosigner_listener(&self, key: &KeyConfig) -> Option<SocketAddr> {
         if self.listen.cosigners.is_some() || key.cosigners.is_empty() {
             return self.listen.cosigners;

@@ -66,7 +66,7 @@ enum RestoreError {
     )]
     NoGuard,
     #[error(
-        "{host} does not answer, so it cannot get {owner}: check that `ssh root@{host}` works without a question"
+        "{host} does not answer, so it cannot get {owner}: check that `ssh {host}` works as root or with sudo, without a question"
     )]
     Unreachable { owner: String, host: String },
     #[error(
