@@ -21,7 +21,7 @@ jobs:
           - --only long-tests,packages,helm,watching
           - --only upgrade,chain-upgrade,chain-split-0.38,chain-split-1.0
           - --only chain,chain-0.37,chain-0.39,chain-0.40,chain-1.0,chain-horcrux
-          - --only witness,chain-life,fleet,ethereum
+          - --only witness,chain-life,pager,fleet,ethereum
           - --only power-cuts,power-cuts-ext4,power-cuts-xfs,bench-gate
           - --only planted-bugs
           - --only mutants

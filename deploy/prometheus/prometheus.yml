@@ -11,6 +11,8 @@ global:
 rule_files:
   - rules.yml
   - alerts.yml
+# alertmanager.yml has the routes. To use them:
+# alerting: { alertmanagers: [{ static_configs: [{ targets: ["127.0.0.1:9093"] }] }] }
 scrape_configs:
   - job_name: interlock-1
     scheme: https

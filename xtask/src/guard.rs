@@ -1,5 +1,6 @@
 //! Three guard nodes, which get keys and signers while they run.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -78,14 +79,29 @@ impl Timing {
 
 impl Guard {
     pub(crate) fn start(interlock: &Path, directory: &Path, timing: Timing) -> Outcome<Self> {
+        Self::start_with(interlock, directory, timing, "")
+    }
+
+    /// `settings` is further TOML for each node.
+    pub(crate) fn start_with(
+        interlock: &Path,
+        directory: &Path,
+        timing: Timing,
+        settings: &str,
+    ) -> Outcome<Self> {
         let files = ClusterFiles::create(interlock, directory)?;
         let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
-        let configs = files.found(&members, |_| timing.section(PATIENT_NODE).to_owned())?.1;
+        let configs = files.found(&members, |_| timing.section(PATIENT_NODE).to_owned() + settings)?.1;
         files.write_operator("tester", &members)?;
         let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
         let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members, timing };
         guard.insist("cluster raise-rules --newest")?;
         Ok(guard)
+    }
+
+    /// Where the nodes serve their metrics.
+    pub(crate) fn pages(&self) -> Vec<SocketAddr> {
+        self.members.iter().filter_map(|member| member.http).collect()
     }
 
     /// Runs a command of an operator. No argument may contain a space.

@@ -91,6 +91,11 @@ fn full() -> Vec<Step> {
             .needing(GO)
             .within_minutes(120),
         step("chain-life", Work::Alone("chain-life".to_owned())).needing(GO),
+        step("pager", Work::Alone("chain-life --pager".to_owned())).needing(&[
+            "go",
+            "prometheus",
+            "prometheus-alertmanager",
+        ]),
         // This seed begins with two slow disks, a killed leader and maintenance.
         step("fleet", Work::Alone("fleet --minutes 11 --seed 3".to_owned())).needing(GO).within_minutes(90),
         step("ethereum", task("ethereum")).needing(GO),

@@ -17,6 +17,7 @@ use std::process::Command;
 use interlock_testkit::program::{self, Profile};
 
 use crate::{Outcome, workspace_root};
+pub(crate) use prometheus::Prometheus;
 use world::World;
 pub(crate) use world::write_key_file;
 
@@ -55,8 +56,9 @@ fn try_all(
 ) -> Outcome<()> {
     eprintln!("three guard nodes, two signers, a chain");
     let mut world = World::running(interlock, directory)?;
+    let nodes: Vec<_> = world.pages()?.into_iter().map(|(_, address)| address).collect();
     let prometheus = match has_prometheus {
-        true => Some(prometheus::Prometheus::start(directory, &world)?),
+        true => Some(Prometheus::start(directory, &nodes, &world.signers, &[])?),
         false => None,
     };
     if let Some(prometheus) = &prometheus {

@@ -6,13 +6,12 @@ use std::process::Command;
 
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
-use interlock_testkit::wait::{Seen, wait_until};
 use interlock_testkit::{http, json};
 use serde_json::Value;
 
 use super::file;
 use super::mentions::{Query, alert_tests, queries};
-use super::world::{DEADLINE, World};
+use crate::guard::{require, wait};
 use crate::{Outcome, workspace_root};
 
 /// Queries without a result here. Every key has its own series, there is no Ethereum signer, and no signer has an
@@ -41,23 +40,27 @@ pub(super) fn check_rules() -> Outcome<()> {
 }
 
 /// Dropping it ends it.
-pub(super) struct Prometheus {
+pub(crate) struct Prometheus {
     address: SocketAddr,
     _process: Process,
 }
 
 impl Prometheus {
-    pub(super) fn start(directory: &Path, world: &World) -> Outcome<Self> {
-        let list = |addresses: &mut dyn Iterator<Item = SocketAddr>| {
-            addresses.map(|address| format!("\"{address}\"")).collect::<Vec<_>>().join(", ")
-        };
-        let nodes = list(&mut world.pages()?.into_iter().map(|(_, address)| address));
-        let signers = list(&mut world.signers.iter().copied());
+    pub(crate) fn start(
+        directory: &Path,
+        nodes: &[SocketAddr],
+        signers: &[SocketAddr],
+        alertmanagers: &[SocketAddr],
+    ) -> Outcome<Self> {
+        let [nodes, signers, alertmanagers] = [nodes, signers, alertmanagers].map(|addresses| {
+            addresses.iter().map(|address| format!("\"{address}\"")).collect::<Vec<_>>().join(", ")
+        });
         let labels = format!("labels: {{ cluster: {CLUSTER} }}");
         let config = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\nrule_files: [{:?}, {:?}]\nscrape_configs:\n  \
              - job_name: interlock\n    static_configs: [{{ targets: [{nodes}], {labels} }}]\n  \
-             - job_name: interlock-signer\n    static_configs: [{{ targets: [{signers}], {labels} }}]\n",
+             - job_name: interlock-signer\n    static_configs: [{{ targets: [{signers}], {labels} }}]\n\
+             alerting: {{ alertmanagers: [{{ static_configs: [{{ targets: [{alertmanagers}] }}] }}] }}\n",
             file("deploy/prometheus/rules.yml"),
             file("deploy/prometheus/alerts.yml"),
         );
@@ -73,7 +76,7 @@ impl Prometheus {
     }
 
     /// The series in the answer to a query.
-    fn ask(&self, query: &str) -> Outcome<Vec<Value>> {
+    pub(crate) fn ask(&self, query: &str) -> Outcome<Vec<Value>> {
         let page = http::get(self.address, &format!("/api/v1/query?query={}", encoded(query)))?;
         if !page.is_ok() {
             return Err(format!("{}: {}", page.status, page.body).into());
@@ -86,13 +89,8 @@ impl Prometheus {
     }
 
     /// Waits until a query has a result.
-    pub(super) fn wait_for(&self, query: &str) -> Outcome<()> {
-        wait_until(query, DEADLINE, || match self.ask(query) {
-            Ok(series) if !series.is_empty() => Seen::Done(()),
-            Ok(_) => Seen::Pending("nothing".to_owned()),
-            Err(error) => Seen::Pending(error.to_string()),
-        })?;
-        Ok(())
+    pub(crate) fn wait_for(&self, query: &str) -> Outcome<()> {
+        wait(query, || require(!self.ask(query)?.is_empty(), "nothing"))
     }
 
     /// Every query must be valid, and must have a result unless it has a condition.

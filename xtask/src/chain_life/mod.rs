@@ -1,6 +1,9 @@
 //! `cargo xtask chain-life`: a guarded validator on a Cosmos SDK chain goes through "A chain's life" of
 //! `docs/operating/cometbft.md`, and then back to its key file. The witness may freeze the key all the time.
 
+mod pager;
+
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -8,6 +11,7 @@ use std::time::Duration;
 use interlock_testkit::cometbft::{Rpc, set_value};
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::json;
+use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::program::{self, Profile};
 use interlock_testkit::stakechain::{CHAIN_ID, Genesis, Node, Settings, Signing, StakeChain};
@@ -33,6 +37,19 @@ pub(crate) struct Options {
     /// A build of xtask/stakechain. Default: build it, which takes 8 minutes the first time
     #[arg(long, value_name = "PROGRAM")]
     stakechain: Option<PathBuf>,
+    /// Count the pages for a halt and an outage instead. Needs prometheus and prometheus-alertmanager
+    #[arg(long)]
+    pager: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Setup<'a> {
+    key_name: &'static str,
+    testnet_run: Option<u32>,
+    /// The blocks in which the chain counts misses.
+    window: u64,
+    /// Further TOML for each guard node.
+    node_settings: &'a str,
 }
 
 struct Life {
@@ -46,6 +63,8 @@ struct Life {
     key: GuardedKey,
     signers: Vec<Process>,
     signer_specs: Vec<ProcessSpec>,
+    /// Where the signers serve their metrics.
+    signer_pages: Vec<SocketAddr>,
 }
 
 struct GuardedKey {
@@ -65,23 +84,29 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     };
     let program = go::stakechain(options.stakechain.as_deref())?;
     let directory = workspace_root().join(format!("target/chain-life/{}", std::process::id()));
-    Life::start(&interlock, program, &directory)
-        .and_then(Life::play)
-        .map_err(|error| format!("{error}\nlogs and state are kept in {}", directory.display()))?;
+    let played = if options.pager {
+        pager::run(&interlock, program, &directory)
+    } else {
+        let setup = Setup { key_name: "val-run-1", testnet_run: Some(1), window: 10_000, node_settings: "" };
+        Life::start(&interlock, program, &directory, setup).and_then(Life::play)
+    };
+    played.map_err(|error| format!("{error}\nlogs and state are kept in {}", directory.display()))?;
     Ok(std::fs::remove_dir_all(&directory)?)
 }
 
 impl Life {
     /// Only the signers and the relays run.
-    fn start(interlock: &Path, program: PathBuf, directory: &Path) -> Outcome<Self> {
+    fn start(interlock: &Path, program: PathBuf, directory: &Path, setup: Setup<'_>) -> Outcome<Self> {
         let genesis = Genesis::create(&program, &directory.join("genesis"), 4)?;
-        allow_rotations(&genesis)?;
-        let guard = Guard::start(interlock, &directory.join("guard"), Timing::Patient)?;
-        let settings = Settings { timeout_commit: Duration::from_secs(1), signed_blocks_window: 10_000 };
+        adjust_genesis(&genesis)?;
+        let guard =
+            Guard::start_with(interlock, &directory.join("guard"), Timing::Patient, setup.node_settings)?;
+        let settings =
+            Settings { timeout_commit: Duration::from_secs(1), signed_blocks_window: setup.window };
         let chain = StakeChain::start(&genesis, &directory.join("nodes"), settings)?;
         let plain = chain.node("plain", Signing::KeyFile(&genesis.keys[2]))?;
-        let key = GuardedKey::prepare("val-run-1", &validator_key_file(&genesis.keys[GUARDED]), &chain)?;
-        let key = GuardedKey { testnet_run: Some(1), ..key };
+        let key = GuardedKey::prepare(setup.key_name, &validator_key_file(&genesis.keys[GUARDED]), &chain)?;
+        let key = GuardedKey { testnet_run: setup.testnet_run, ..key };
         let mut life = Self {
             program,
             genesis,
@@ -91,10 +116,14 @@ impl Life {
             key,
             signers: Vec::new(),
             signer_specs: Vec::new(),
+            signer_pages: Vec::new(),
         };
         let directories = life.add_last_key(&[&life.key], "--never-signed")?;
         for (name, directory) in SIGNERS.iter().zip(directories) {
-            life.signer_specs.push(life.guard.signer(name, &format!("chain_dir = {directory:?}\n"))?);
+            let page = SocketAddr::from(([127, 0, 0, 1], free_port()?));
+            let settings = format!("chain_dir = {directory:?}\n[listen]\nhttp = '{page}'\n");
+            life.signer_specs.push(life.guard.signer(name, &settings)?);
+            life.signer_pages.push(page);
         }
         life.start_signers()?;
         Ok(life)
@@ -290,12 +319,7 @@ impl Life {
         let first = self.height()?;
         let public_key =
             json!({"@type": format!("/cosmos.crypto.{scheme}.PubKey"), "key": new.public_key()?});
-        let line = format!(
-            "tx staking rotate-cons-pub-key {public_key} --from validator-{GUARDED} --keyring-backend test \
-             --chain-id {CHAIN_ID} --node tcp://{} --yes --home",
-            self.relay().address()
-        );
-        run_to_end(Command::new(&self.program).args(line.split(' ')).arg(&self.genesis.home))?;
+        self.transact(&format!("staking rotate-cons-pub-key {public_key}"))?;
         let old = std::mem::replace(&mut self.key, new);
         let last = self.wait_for_height(first + self.blocks_until_vote(first)? + 3)?;
         let missed = self.missed(first..last, &[&old, &self.key])?;
@@ -310,6 +334,17 @@ impl Life {
         drop(old);
         wait("a cluster without problems", || Ok(self.guard.operate("status")?))?;
         Ok(missed)
+    }
+
+    /// Sends a transaction of the guarded validator.
+    fn transact(&self, what: &str) -> Outcome<()> {
+        let line = format!(
+            "tx {what} --from validator-{GUARDED} --keyring-backend test \
+             --chain-id {CHAIN_ID} --node tcp://{} --yes --home",
+            self.relay().address()
+        );
+        run_to_end(Command::new(&self.program).args(line.split(' ')).arg(&self.genesis.home))?;
+        Ok(())
     }
 
     /// "Back to another signer" of `docs/operating/keys.md`. For a witness, the node with the key file is a copy.
@@ -450,10 +485,12 @@ fn wait_for_halt(node: &Node, height: u64) -> Outcome<()> {
 }
 
 /// A validator can change its key once in each unbonding time, and only to a type that the chain lists.
-fn allow_rotations(genesis: &Genesis) -> Outcome<()> {
+/// It can leave the jail only after the jail time.
+fn adjust_genesis(genesis: &Genesis) -> Outcome<()> {
     let path = genesis.home.join("config/genesis.json");
     let mut document: Value = serde_json::from_str(&std::fs::read_to_string(&path)?)?;
     document["app_state"]["staking"]["params"]["unbonding_time"] = json!("5s");
+    document["app_state"]["slashing"]["params"]["downtime_jail_duration"] = json!("5s");
     document["consensus"]["params"]["validator"]["pub_key_types"] = json!(["ed25519", "ml_dsa_65"]);
     Ok(std::fs::write(path, document.to_string())?)
 }
