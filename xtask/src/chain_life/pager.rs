@@ -1,7 +1,7 @@
 //! `cargo xtask chain-life --pager`: an announced halt pages no one, and an outage up to jail pages once and ends once.
 //!
-//! Two pagers follow the rules of PagerDuty. The webhook calls one. A real Prometheus and Alertmanager call the other, with
-//! the files of `deploy/prometheus`.
+//! Two pagers follow the rules of PagerDuty. The webhook calls one. A real Prometheus and Alertmanager call the other,
+//! with the files of `deploy/prometheus`.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
