@@ -57,6 +57,7 @@ const HELPS: &[&str] = &[
     "key-file reshare --help",
     "key-file create-shares --help",
     "failover --help",
+    "announce --help",
     "automation --help",
     "automation pause --help",
     "automation resume --help",
