@@ -1,6 +1,7 @@
 //! Judges what only a command can see: which guard nodes answer it, and whether their answers agree.
 
-use crate::problem::{Kind, Problem, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject};
 use crate::process::{Certificate, ProcessFacts, assess_revocations, assess_signer};
 use interlock_core::{KeyId, KeyName, SignerId};
 
@@ -42,13 +43,13 @@ pub struct AnswerFacts {
 pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
     let cluster = &Subject::Cluster;
     let of_cluster = match (&facts.confirmation, facts.keys) {
-        (Confirmation::TwoClusters(text), _) => Some(Problem::critical(Kind::TwoClusters, cluster, text)),
-        (Confirmation::Unconfirmed(text), _) => Some(Problem::critical(Kind::Unconfirmed, cluster, text)),
-        (_, None) => Some(Problem::critical(Kind::NoLeader, cluster, "its keys are not known")),
-        (_, Some(0)) => Some(Problem::warning(Kind::NoKeys, cluster, "it has no keys: add one")),
+        (Confirmation::TwoClusters(text), _) => Some(Problem::of(Kind::TwoClusters, cluster, text)),
+        (Confirmation::Unconfirmed(text), _) => Some(Problem::of(Kind::Unconfirmed, cluster, text)),
+        (_, None) => Some(Problem::of(Kind::NoLeader, cluster, "its keys are not known")),
+        (_, Some(0)) => Some(Problem::of(Kind::NoKeys, cluster, "it has no keys: add one")),
         _ if facts.has_unjudged_keys => {
             let text = "the health of its keys is unknown: the leader runs an older release";
-            Some(Problem::warning(Kind::OlderRelease, cluster, text))
+            Some(Problem::of(Kind::OlderRelease, cluster, text))
         }
         _ => None,
     };
@@ -57,15 +58,15 @@ pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
         let node = &Subject::Node(*id);
         match answer {
             Some(answer) => assess_answer(node, answer, &mut found),
-            None => found.push(Problem::warning(Kind::NodeDown, node, "it does not answer")),
+            None => found.push(Problem::of(Kind::NodeDown, node, "it does not answer")),
         }
     }
     found.extend(facts.future_watermarks.iter().map(|(name, key, text)| {
-        Problem::critical(Kind::FutureWatermark, &Subject::Key(name.clone(), *key), text)
+        Problem::of(Kind::FutureWatermark, &Subject::Key(name.clone(), *key), text)
     }));
     found.extend(facts.disconnected.iter().map(|signer| {
         let text = "not connected to the guard cluster";
-        Problem::warning(Kind::SignerDisconnected, &Subject::Signer(signer.clone()), text)
+        Problem::of(Kind::SignerDisconnected, &Subject::Signer(signer.clone()), text)
     }));
     found.extend(facts.signers.iter().flat_map(assess_signer));
     found
@@ -73,11 +74,11 @@ pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
 
 fn assess_answer(node: &Subject, answer: &NodeAnswer, found: &mut Vec<Problem>) {
     if !answer.is_admitted {
-        found.push(Problem::critical(Kind::NodeNotAdmitted, node, "it is not admitted yet"));
+        found.push(Problem::of(Kind::NodeNotAdmitted, node, "it is not admitted yet"));
     }
     found.extend(answer.certificates.iter().map(|certificate| certificate.problem(node)));
     found.extend(answer.certificate_error.iter().map(|error| {
-        Problem::warning(Kind::CertificateFilesWrong, node, format!("new certificates not used: {error}"))
+        Problem::of(Kind::CertificateFilesWrong, node, format!("new certificates not used: {error}"))
     }));
     found.extend(assess_revocations(node, &answer.missing_serials));
 }

@@ -1,10 +1,14 @@
 //! Collects the problems of a whole cluster into one list of limited length.
 
 use crate::causes::link_key;
-use crate::key::KeyHealth;
-use crate::problem::{Kind, Problem, Severity, Subject};
-use interlock_core::KeyName;
+use crate::incident::Open;
+use crate::key::{KeyFacts, KeyHealth};
+use crate::kind::Kind;
+use crate::problem::{Problem, Severity, Subject};
+use crate::sight::{Sight, describe};
+use interlock_core::{ChainIdentity, KeyId, KeyName, KeyRecord, KeyState};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Most keys that are listed for each kind of problem. Further ones are counted.
@@ -39,31 +43,100 @@ impl<K: PartialEq> FirstSeen<K> {
     }
 }
 
+/// The keys with one kind of problem, at one severity.
+#[derive(Debug, Default)]
+struct Tally {
+    count: usize,
+    announced: usize,
+    /// The places in the list that are taken. Each open alarm has one, so that no other key displaces it.
+    listed: usize,
+    /// It stands for all keys that are only counted.
+    more: Option<Problem>,
+    /// `more` names one key of each of these chains, for the filters of receivers.
+    chains: Vec<Arc<ChainIdentity>>,
+}
+
+impl Tally {
+    fn add_unlisted(&mut self, record: &KeyRecord, problem: &Problem) {
+        let more = self.more.get_or_insert_with(|| {
+            let text =
+                format!("the same kind of problem ({}): see `interlock key list`", problem.kind.label());
+            Problem { subject: Subject::MoreKeys(0), text, lasted: None, ..problem.clone() }
+        });
+        more.subject = Subject::MoreKeys(more.subject.count() + 1);
+        more.is_expected &= problem.is_expected;
+        more.is_announced &= problem.is_announced;
+        if more.cause != problem.cause {
+            more.cause = None;
+        }
+        if problem.is_expected {
+            return;
+        }
+
+        more.lasted = more.lasted.max(problem.lasted);
+        if self.chains.len() < LISTED_MAX && !self.chains.contains(&record.chain) {
+            self.chains.push(Arc::clone(&record.chain));
+            more.keys.push(record.name.clone());
+        }
+    }
+}
+
 /// The problems of one look at the cluster.
 #[derive(Debug, Default)]
 pub struct Assessment {
+    open: Arc<Open>,
+    hosts: BTreeMap<Subject, String>,
     of_keys: Vec<Problem>,
-    counts: BTreeMap<(Kind, Severity), usize>,
+    tallies: BTreeMap<(Kind, Severity), Tally>,
     /// A signer has each problem once, with the first key and the number of further ones.
     of_signers: BTreeMap<(Subject, Kind), (Problem, KeyName, usize)>,
+    /// For the keys that are listed, or have something open: what was seen, and their context.
+    sights: BTreeMap<KeyId, (Sight, String)>,
+    total: usize,
+    stopped: usize,
     idle: usize,
 }
 
 impl Assessment {
-    pub fn add_key(&mut self, name: &KeyName, mut health: KeyHealth) {
-        link_key(&mut health.problems, &health.of_signers);
+    /// `open`: the result of the previous look of this leader. `hosts`: the addresses of signers and guard nodes.
+    pub fn new(open: Arc<Open>, hosts: BTreeMap<Subject, String>) -> Self {
+        let mut tallies: BTreeMap<_, Tally> = BTreeMap::new();
+        for ((_, kind), alarm) in open.alarms.iter().filter(|(_, alarm)| alarm.subject.key_name().is_some()) {
+            tallies.entry((*kind, alarm.severity)).or_default().listed += 1;
+        }
+        Self { open, hosts, tallies, ..Self::default() }
+    }
+
+    pub fn add_key(&mut self, facts: &KeyFacts<'_>, mut health: KeyHealth) {
+        if matches!(facts.record.state, KeyState::Retired { .. }) {
+            return;
+        }
+        self.total += 1;
+        self.stopped += usize::from(health.sight.is_stopped);
         self.idle += usize::from(health.activity.is_idle);
-        for problem in health.problems.into_iter().chain(health.advice) {
-            let count = self.counts.entry((problem.kind, problem.severity)).or_default();
-            *count += 1;
-            if *count <= LISTED_MAX {
-                self.of_keys.push(problem);
+
+        // What the chain last showed stays a problem until a witness sees it again.
+        for (&(_, kind), alarm) in self.open.alarms_of(facts.key) {
+            if health.sight.is_blind_to(kind) && !health.problems.iter().any(|it| it.kind == kind) {
+                health.problems.push(Problem::new(alarm.severity, kind, &alarm.subject, &alarm.text));
             }
         }
+        link_key(&mut health.problems, &health.of_signers);
+
+        let listed_before = self.of_keys.len();
+        for problem in health.problems.into_iter().chain(health.advice) {
+            self.add_problem(facts, problem);
+        }
+        if self.of_keys.len() > listed_before || self.open.has(facts.key) {
+            self.sights.insert(facts.key, (health.sight, describe(facts, health.sight, &self.hosts)));
+        }
+
+        let name = &facts.record.name;
         for problem in health.of_signers {
             let entry = self.of_signers.entry((problem.subject.clone(), problem.kind));
             let entry = entry.and_modify(|(first, _, more)| {
                 first.is_expected &= problem.is_expected;
+                first.is_announced &= problem.is_announced;
                 *more += 1;
                 if *more < LISTED_MAX { first.keys.push(name.clone()) } else { first.keys.clear() }
             });
@@ -71,10 +144,58 @@ impl Assessment {
         }
     }
 
+    fn add_problem(&mut self, facts: &KeyFacts<'_>, problem: Problem) {
+        let tally = self.tallies.entry((problem.kind, problem.severity)).or_default();
+        tally.count += 1;
+        tally.announced += usize::from(problem.is_announced);
+
+        if self.open.alarms.contains_key(&(facts.key, problem.kind)) {
+            self.of_keys.push(problem);
+        } else if tally.listed < LISTED_MAX {
+            tally.listed += 1;
+            self.of_keys.push(problem);
+        } else {
+            tally.add_unlisted(facts.record, &problem);
+        }
+    }
+
     /// The number of keys that certainly have this problem.
     pub fn count(&self, kind: Kind) -> usize {
-        let known = [Severity::Critical, Severity::Warning];
-        known.iter().filter_map(|severity| self.counts.get(&(kind, *severity))).sum()
+        self.certain(kind).map(|tally| tally.count).sum()
+    }
+
+    /// Of these, the keys for which announced work explains it.
+    pub fn count_announced(&self, kind: Kind) -> usize {
+        self.certain(kind).map(|tally| tally.announced).sum()
+    }
+
+    fn certain(&self, kind: Kind) -> impl Iterator<Item = &Tally> {
+        self.tallies.range((kind, Severity::Critical)..=(kind, Severity::Warning)).map(|(_, tally)| tally)
+    }
+
+    /// Whether this look began with `open`. Otherwise it has not looked at all its keys.
+    pub(crate) fn continues(&self, open: &Arc<Open>) -> bool {
+        Arc::ptr_eq(&self.open, open)
+    }
+
+    /// For a subject with something open. `None`: an operator has retired or removed this key.
+    pub(crate) fn sight(&self, subject: &Subject) -> Option<Sight> {
+        match subject {
+            Subject::Key(_, key) => Some(self.sights.get(key)?.0),
+            _ => Some(Sight::default()),
+        }
+    }
+
+    /// Where the subject is, and what still works.
+    pub(crate) fn context(&self, subject: &Subject) -> Option<String> {
+        if let Subject::Key(_, key) = subject {
+            return Some(self.sights.get(key)?.1.clone());
+        }
+        let keys = format!("{} of {} keys can sign", self.total - self.stopped, self.total);
+        Some(match self.hosts.get(subject) {
+            Some(host) => format!("host {host}, {keys}"),
+            None => keys,
+        })
     }
 
     /// The number of keys that nothing stops, but that have not signed lately.
@@ -95,10 +216,7 @@ impl Assessment {
         }));
         first_seen.date(&mut others, Problem::id, now);
         others.retain(|problem| problem.kind != Kind::SignerBehind || problem.lasted >= Some(BEHIND_AFTER));
-        for ((kind, severity), count) in self.counts.iter().filter(|(_, count)| **count > LISTED_MAX) {
-            let text = format!("the same kind of problem ({}): see `interlock key list`", kind.label());
-            others.push(Problem::new(*severity, *kind, &Subject::MoreKeys(count - LISTED_MAX), text));
-        }
+        others.extend(self.tallies.values().filter_map(|tally| tally.more.clone()));
         others.extend(self.of_keys.iter().cloned());
         others.sort();
         others

@@ -1,16 +1,13 @@
 //! Finds the problems that follow from another one, so that an operator reads one cause instead of its symptoms.
 
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject, first_few};
 use std::collections::BTreeMap;
 
 /// Links the problems of one key to each other, and to those of its signers. A cause is never one of its own effects,
 /// because it has an earlier kind, or belongs to a signer.
 pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
-    let stops_votes = |it: &&Problem| {
-        let is_stop =
-            it.severity == Severity::Critical && (Kind::LateReport..=Kind::Silent).contains(&it.kind);
-        is_stop || it.kind == Kind::NotInSet
-    };
+    let stops_votes = |it: &&Problem| it.stops_signing() && !it.kind.is_danger() || it.kind == Kind::NotInSet;
     let stop = problems
         .iter()
         .filter(stops_votes)
@@ -29,9 +26,12 @@ pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
             | Kind::SharesMissing => of_signer(Some(Kind::SignerDisconnected)),
             Kind::NoHolder | Kind::NoSigner | Kind::NoStandby => of_signer(None),
             Kind::Quarantined => stop.clone().filter(|(kind, _)| *kind == Kind::LateReport),
-            Kind::Refused | Kind::NotVoting | Kind::Silent | Kind::MissingBlocks => {
-                stop.clone().filter(|(kind, _)| *kind != problem.kind)
-            }
+            Kind::NoCandidate
+            | Kind::AutomationPaused
+            | Kind::Refused
+            | Kind::NotVoting
+            | Kind::Silent
+            | Kind::MissingBlocks => stop.clone().filter(|(kind, _)| *kind != problem.kind),
             _ => None,
         };
     }
@@ -69,11 +69,13 @@ fn link_site(problems: &mut Vec<Problem>, site: &str, parts: &[&Subject]) {
         return;
     }
 
-    let names: Vec<String> = parts.iter().map(ToString::to_string).collect();
-    let text = format!("it is unreachable, with {}", names.join(", "));
+    let text = format!("it is unreachable, with {}", first_few(parts, ", "));
     let lasted = gone.iter().filter_map(|it| it.lasted).max();
-    let cause =
-        Problem::warning(Kind::SiteDown, &Subject::Other(format!("site {site}")), text).lasting(lasted);
+    let mut cause =
+        Problem::of(Kind::SiteDown, &Subject::Other(format!("site {site}")), text).lasting(lasted);
+    if gone.iter().all(|part| part.is_announced) {
+        cause.announce();
+    }
     gone.into_iter().for_each(|part| part.cause = Some(cause.id()));
     problems.push(cause);
 }

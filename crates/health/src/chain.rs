@@ -2,7 +2,8 @@
 
 use crate::expiry::rough_time;
 use crate::key::KeyFacts;
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Severity, Subject};
 use crate::uptime::{Losses, seconds_for};
 use interlock_core::text::word;
 use interlock_core::witness::{Block, Outcome, Standing};
@@ -97,8 +98,23 @@ impl ChainFacts {
         Some((left, seconds_for(left, &self.blocks)))
     }
 
+    /// How many of the newest blocks lack the vote.
+    pub(crate) fn recently_missed(&self) -> usize {
+        self.blocks.iter().rev().take(RECENT_BLOCKS).filter(is_missing).count()
+    }
+
+    /// Whether a far node shows that the chain stands at the last signed height, and does not wait for this key.
+    pub(crate) fn confirms_pause(&self, signed: u64) -> bool {
+        let confirms = |node: &WatchedNode| {
+            let is_current = node.error.is_none() && node.height >= Some(signed.saturating_sub(1));
+            node.is_far && is_current && node.is_essential == Some(false)
+        };
+        let goes_on = self.nodes.iter().any(|node| node.height > Some(signed.saturating_add(1)));
+        !goes_on && self.nodes.iter().any(confirms)
+    }
+
     fn misses_blocks(&self) -> bool {
-        let missing = self.blocks.iter().rev().take(RECENT_BLOCKS).filter(is_missing).count();
+        let missing = self.recently_missed();
         self.blocks.last().filter(is_missing).is_some() && missing * 2 >= RECENT_BLOCKS
     }
 }
@@ -122,7 +138,7 @@ fn assess_downtime(chain: &ChainFacts, key: &Subject) -> Option<Problem> {
 fn assess_small_loss(chain: &ChainFacts, key: &Subject, had_it: bool) -> Option<Problem> {
     let gaps = chain.losses.unwrap_or_else(|| Losses::of(&chain.blocks)).in_100_blocks();
     let lasts = gaps >= if had_it { GAPS_TO_LAST } else { GAPS_TO_BEGIN };
-    lasts.then(|| Problem::warning(Kind::LosingBlocks, key, "it keeps missing single blocks"))
+    lasts.then(|| Problem::of(Kind::LosingBlocks, key, "it keeps missing single blocks"))
 }
 
 /// R13 refuses a vote that is too far above the last one. Only an operator can say that the height is true.
@@ -141,7 +157,7 @@ fn assess_return(facts: &KeyFacts<'_>, chain: &ChainFacts, key: &Subject) -> Opt
              --at-height HEIGHT --confirm-jump --reason TEXT`",
             word(&record.name)
         );
-        Problem::warning(Kind::JumpAhead, key, text)
+        Problem::of(Kind::JumpAhead, key, text)
     })
 }
 
@@ -151,6 +167,7 @@ pub(crate) fn assess_chain(
     key: &Subject,
     is_explained: bool,
     was_losing: bool,
+    was_in_set: bool,
 ) -> Vec<Problem> {
     let Some(chain) = facts.chain else { return Vec::new() };
     // Outside the validator set, the wait cannot end, and costs no block.
@@ -158,24 +175,27 @@ pub(crate) fn assess_chain(
     let waiting = chain.waiting.as_ref().filter(|_| must_sign && facts.record.is_starting);
     let of_standing = match chain.standing {
         Some(Standing::Tombstoned) => {
-            Some(Problem::critical(Kind::Jailed, key, "slashed for a double sign, permanently"))
+            Some(Problem::of(Kind::Jailed, key, "slashed for a double sign, permanently"))
         }
-        Some(Standing::Jailed) => Some(Problem::critical(
+        Some(Standing::Jailed) => Some(Problem::of(
             Kind::Jailed,
             key,
             "jailed for downtime, or by another rule such as too little own stake: unjail it",
         )),
-        Some(Standing::NotInSet) => Some(Problem::warning(Kind::NotInSet, key, "not in the validator set")),
+        Some(Standing::NotInSet) if was_in_set => {
+            Some(Problem::new(Severity::Critical, Kind::NotInSet, key, "not in the validator set any more"))
+        }
+        Some(Standing::NotInSet) => Some(Problem::of(Kind::NotInSet, key, "not in the validator set")),
         Some(Standing::InSet) if !is_explained && waiting.is_none() && chain.misses_blocks() => {
-            Some(Problem::critical(Kind::MissingBlocks, key, "most recent blocks lack its vote"))
+            Some(Problem::of(Kind::MissingBlocks, key, "most recent blocks lack its vote"))
         }
         Some(Standing::InSet) | None => None,
     };
     let problems = [
-        chain.foreign.as_ref().map(|text| Problem::critical(Kind::ForeignSignature, key, text)),
-        waiting.map(|text| Problem::critical(Kind::Waiting, key, text)),
+        chain.foreign.as_ref().map(|text| Problem::of(Kind::ForeignSignature, key, text)),
+        waiting.map(|text| Problem::of(Kind::Waiting, key, text)),
         chain.blind.as_ref().map(|why| {
-            Problem::warning(Kind::WitnessBlind, key, format!("no witness reads its chain: {why}"))
+            Problem::of(Kind::WitnessBlind, key, format!("no witness reads its chain: {why}"))
         }),
         of_standing,
         assess_downtime(chain, key),
@@ -183,14 +203,14 @@ pub(crate) fn assess_chain(
         assess_return(facts, chain, key),
         chain.nodes.iter().find(|node| node.has_key_file).map(|node| {
             let text = format!("validator node {} seems to sign with its own key file: stop it, and set priv_validator_laddr", node.name);
-            Problem::warning(Kind::OwnKeyFile, key, text)
+            Problem::of(Kind::OwnKeyFile, key, text)
         }),
         (chain.is_unwatched && chain.blind.is_none() && chain.response.is_none()).then(|| {
-            Problem::advice(Kind::NoFreeze, key, "no witness runs, so a copy causes no freeze: give its validator node an rpc_address")
+            Problem::of(Kind::NoFreeze, key, "no witness runs, so a copy causes no freeze: give its validator node an rpc_address")
         }),
         (chain.response == Some(CopyResponse::AlarmByDefault)).then(|| {
             let text = "it signs on if a copy signs: set on_foreign in [key.witness] to \"freeze\", or to \"alarm\" to keep this";
-            Problem::advice(Kind::NoFreeze, key, text)
+            Problem::of(Kind::NoFreeze, key, text)
         }),
     ];
     problems.into_iter().flatten().collect()

@@ -1,6 +1,7 @@
 //! Judges the guard nodes together: which voters work, and how many more may fail.
 
-use crate::problem::{Kind, Problem, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject};
 use interlock_core::book::RULES_NEWEST;
 use std::time::Duration;
 
@@ -37,7 +38,7 @@ impl MemberFacts {
     }
 
     fn problem(&self) -> Option<Problem> {
-        let warning = |kind, text: String| Problem::warning(kind, &Subject::Node(self.id), text);
+        let warning = |kind, text: String| Problem::of(kind, &Subject::Node(self.id), text);
         if !self.answers() {
             return Some(
                 warning(Kind::NodeDown, "it does not answer".to_owned()).lasting(Some(self.silent_for)),
@@ -69,19 +70,19 @@ pub fn assess_cluster(facts: &ClusterFacts) -> ClusterHealth {
     }
     let cluster = &Subject::Cluster;
     if !facts.has_leader {
-        problems.push(Problem::critical(Kind::NoLeader, cluster, "no leader: it approves nothing"));
+        problems.push(Problem::of(Kind::NoLeader, cluster, "no leader: it approves nothing"));
         return ClusterHealth { problems, failures_survivable: None };
     }
     let survivable = working.saturating_sub(voters / 2 + 1);
     if voters < VOTERS_MIN {
         let text = format!("it has {voters} of the {VOTERS_MIN} voters that it needs to survive a failure");
-        problems.push(Problem::warning(Kind::TooFewVoters, cluster, text));
+        problems.push(Problem::of(Kind::TooFewVoters, cluster, text));
     } else if survivable == 0 {
         let text = format!("{working} of {voters} voters work: one more failure stops all keys");
-        problems.push(Problem::warning(Kind::MajorityAtRisk, cluster, text));
+        problems.push(Problem::of(Kind::MajorityAtRisk, cluster, text));
     }
     if !facts.has_keys {
-        problems.push(Problem::warning(Kind::NoKeys, cluster, "it has no keys: add one"));
+        problems.push(Problem::of(Kind::NoKeys, cluster, "it has no keys: add one"));
     }
     ClusterHealth { problems, failures_survivable: Some(survivable) }
 }
@@ -93,6 +94,6 @@ pub fn assess_rules(in_force: u32) -> Option<Problem> {
             "it has rule version {in_force} of {RULES_NEWEST}: when all guard nodes have this release and will keep it, \
              run `interlock cluster raise-rules --newest`"
         );
-        Problem::advice(Kind::OldRules, &Subject::Cluster, text)
+        Problem::of(Kind::OldRules, &Subject::Cluster, text)
     })
 }

@@ -1,6 +1,7 @@
 //! Announces what runs out: certificates, tokens, space on a disk, and the last backup.
 
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Severity, Subject};
 use interlock_core::events::{DAY_MS, HOUR_MS, TrailHead};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -2,12 +2,16 @@
 
 use crate::assessment::FirstSeen;
 use crate::chain::{ChainFacts, assess_chain};
+use crate::kind::{Kind, Source};
 use crate::new_key::{Installation, is_new_key};
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::problem::{Problem, Severity, Subject};
 use crate::report::Refusals;
 use crate::rhythm::{Rhythm, SILENCE_MIN};
 use crate::shares::assess_shares;
-use crate::signers::{SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, limit_absence};
+use crate::sight::{Course, Sight};
+use crate::signers::{
+    SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, explain_announced, limit_absence,
+};
 use interlock_core::book::RULES_WITH_BAKERS;
 use interlock_core::text::word;
 use interlock_core::witness::Standing;
@@ -20,6 +24,8 @@ const BEHIND_MAX: u64 = 10;
 const REFUSALS_MIN: u32 = 3;
 /// Late requests are a problem only if the key signed no new height for this long.
 const LATE_AFTER: Duration = Duration::from_secs(5);
+/// A pause of the whole chain is only a warning for this long. Some chains need minutes for one block of each day.
+const PAUSE_MAX: Duration = Duration::from_mins(10);
 
 /// The guard node that gathered the facts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +72,10 @@ pub struct KeyFacts<'a> {
     pub unapproved: Option<&'a str>,
     /// The leader has an alarm about the silence of this key. It outlasts the restart of all guard nodes, one by one.
     pub has_silence_alarm: bool,
+    /// The same for an alarm that says that the validator has lost its place in the set.
+    pub has_left_set_alarm: bool,
+    /// An operator has announced work on the key, or on all its signers.
+    pub is_announced: bool,
 }
 
 /// How far a chain and the signatures of its key have come.
@@ -100,6 +110,7 @@ pub struct KeyHealth {
     /// The problems that its signers have with it.
     pub of_signers: Vec<Problem>,
     pub activity: Activity,
+    pub sight: Sight,
 }
 
 impl KeyHealth {
@@ -116,6 +127,7 @@ pub struct KeyHistory {
     is_reported: bool,
     new_height_at: Option<Instant>,
     rhythm: Rhythm,
+    course: Course,
     /// The last look at which something else explained a silence.
     explained_at: Option<Instant>,
     /// At the last look, this node saw the present approvals.
@@ -187,23 +199,21 @@ impl KeyHistory {
         };
         let mut problems = match facts.record.state {
             KeyState::Retired { .. } => return KeyHealth { activity, ..KeyHealth::default() },
-            KeyState::Frozen { .. } => vec![Problem::critical(Kind::Frozen, &key, "frozen")],
-            KeyState::Quarantined { .. } => vec![Problem::critical(Kind::Quarantined, &key, "quarantined")],
+            KeyState::Frozen { .. } => vec![Problem::of(Kind::Frozen, &key, "frozen")],
+            KeyState::Quarantined { .. } => vec![Problem::of(Kind::Quarantined, &key, "quarantined")],
             KeyState::Active => self.assess_active(facts, &key, &mut activity, now),
         };
-        problems.extend(facts.unapproved.map(|text| Problem::critical(Kind::SignedUnapproved, &key, text)));
+        problems.extend(facts.unapproved.map(|text| Problem::of(Kind::SignedUnapproved, &key, text)));
         let late_report = facts.record.stopped_by_report();
-        problems.extend(late_report.map(|reason| Problem::critical(Kind::LateReport, &key, reason.as_str())));
-        let explains = |problem: &Problem| {
-            let is_cause =
-                !matches!(problem.kind, Kind::ForeignSignature | Kind::MissingBlocks | Kind::JailNear);
-            problem.severity == Severity::Critical && is_cause || problem.kind == Kind::HolderNotHeard
-        };
+        problems.extend(late_report.map(|reason| Problem::of(Kind::LateReport, &key, reason.as_str())));
+        let explains = |problem: &Problem| problem.stops_signing() || problem.kind == Kind::HolderNotHeard;
+        self.course.observe(facts, now);
         problems.extend(assess_chain(
             facts,
             &key,
             problems.iter().any(explains),
             self.first_seen.has(&Kind::LosingBlocks),
+            self.course.was_in_set,
         ));
         let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
         if is_explained {
@@ -235,7 +245,28 @@ impl KeyHistory {
         if let Some(installation) = &mut self.installation {
             installation.explain(facts, problems.iter_mut().chain(&mut of_signers), now);
         }
-        KeyHealth { problems, advice, of_signers, activity }
+        explain_announced(facts, &mut problems, &of_signers);
+
+        let sight = self.sight(facts, &problems, &activity, now);
+        KeyHealth { problems, advice, of_signers, activity, sight }
+    }
+
+    fn sight(&self, facts: &KeyFacts<'_>, problems: &[Problem], activity: &Activity, now: Instant) -> Sight {
+        let mut sight = self.course.sight(facts, now);
+        sight.is_stopped = problems.iter().any(Problem::stops_signing);
+        sight.is_idle = activity.is_idle;
+
+        // After an outage, a silence is no problem for some time. But it is no recovery either.
+        let is_judged = problems.iter().any(|problem| problem.kind.source() == Source::Signatures);
+        sight.is_recovering |= sight.is_idle && !is_judged && self.is_overdue(facts, activity);
+        sight
+    }
+
+    fn is_overdue(&self, facts: &KeyFacts<'_>, activity: &Activity) -> bool {
+        match activity.signed_ago {
+            Some(ago) => self.silence_max(facts).is_some_and(|limit| ago > limit),
+            None => facts.has_silence_alarm,
+        }
     }
 
     fn assess_active(
@@ -249,7 +280,7 @@ impl KeyHistory {
         if !record.policy.shared {
             assess_holder(facts, key, &mut found);
             if facts.is_all_paused || record.automation_paused.is_some() {
-                found.push(Problem::warning(Kind::Paused, key, "automatic failover is paused"));
+                found.push(Problem::of(Kind::Paused, key, "automatic failover is paused"));
             }
         }
         found.extend(assess_reserve(facts, key));
@@ -259,7 +290,7 @@ impl KeyHistory {
                 "key {} has the same public key and chain ID, so both can sign at one height: retire one",
                 other.name
             );
-            Problem::warning(Kind::TwoProtocols, key, text)
+            Problem::of(Kind::TwoProtocols, key, text)
         }));
         if let Some((shares, problem)) = assess_shares(facts, key) {
             activity.shares = Some(shares);
@@ -276,7 +307,7 @@ impl KeyHistory {
                     floor.map(|floor| format!("; it signs again at height {}", floor.saturating_add(1)));
                 let text =
                     format!("{by} refuses its requests: {}{}", refusals.text, until.unwrap_or_default());
-                Problem::critical(Kind::Refused, key, text)
+                Problem::of(Kind::Refused, key, text)
             }));
         }
         let signed = activity.last_signature.map_or(record.watermark.height(), Position::height);
@@ -311,16 +342,18 @@ impl KeyHistory {
         // After another outage, the key gets some time for its next duty.
         let grace = limit.unwrap_or(SILENCE_MIN) / 2;
         let is_explained = self.explained_at.is_some_and(|at| now.saturating_duration_since(at) < grace);
-        let is_silent = match activity.signed_ago {
-            Some(ago) => limit.is_some_and(|limit| ago > limit),
-            None => facts.has_silence_alarm,
-        };
-        let is_silent = is_silent && !is_explained && !facts.has_identity_lease();
+        let is_silent = self.is_overdue(facts, activity) && !is_explained && !facts.has_identity_lease();
         let behind = activity.heights.map_or(0, |heights| heights.chain.saturating_sub(heights.signed));
         let is_behind = behind > BEHIND_MAX && facts.viewpoint != Viewpoint::Detached;
         let (kind, mut text) = match activity.heights {
             Some(Heights { signed, .. }) if is_behind || is_silent && behind > 1 => {
                 (Kind::NotVoting, format!("no signature after height {signed}, but the chain goes on"))
+            }
+            _ if is_silent && is_short_pause(facts, activity) => {
+                let text = "no signatures: a far node confirms that the chain pauses";
+                return Some(
+                    Problem::new(Severity::Warning, Kind::Silent, key, text).lasting(activity.signed_ago),
+                );
             }
             _ if is_silent => (Kind::Silent, format!("no signatures: {}", silence_causes(facts))),
             _ => return None,
@@ -333,6 +366,13 @@ impl KeyHistory {
         let is_outside = facts.chain.is_some_and(|chain| chain.standing == Some(Standing::NotInSet));
         let severity = if is_outside { Severity::Warning } else { Severity::Critical };
         Some(Problem::new(severity, kind, key, text).lasting(activity.signed_ago))
+    }
+}
+
+fn is_short_pause(facts: &KeyFacts<'_>, activity: &Activity) -> bool {
+    match (facts.chain, activity.last_signature, activity.signed_ago) {
+        (Some(chain), Some(signed), Some(ago)) => ago < PAUSE_MAX && chain.confirms_pause(signed.height()),
+        _ => false,
     }
 }
 
@@ -354,7 +394,7 @@ fn assess_defaults(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
             word(&record.name),
             Protocol::Tezos.defaults().max_jump_heights
         );
-        Problem::advice(Kind::OldDefaults, key, text)
+        Problem::of(Kind::OldDefaults, key, text)
     })
 }
 

@@ -1,7 +1,7 @@
 //! The only code that decides what is healthy. It is pure, with time as data.
 //!
 //! Guard nodes, signers and commands gather facts and get [`Problem`]s back. `status`, `doctor`, the status page,
-//! metrics, the webhook and the probes only select and print them.
+//! metrics, the webhook and the probes only select and print them. [`incident`] decides what a person is told.
 //!
 //! A part is healthy if work went through it recently. If there was no work, it is idle. No result of this crate
 //! decides what may be signed. Only [`allowed_wait`] and [`times`] have an effect on leases.
@@ -19,7 +19,9 @@ mod causes;
 mod chain;
 mod cluster;
 mod expiry;
+pub mod incident;
 mod key;
+mod kind;
 mod new_key;
 mod probe;
 mod problem;
@@ -27,6 +29,7 @@ mod process;
 mod report;
 mod rhythm;
 mod shares;
+mod sight;
 mod signers;
 mod slow;
 mod support;
@@ -41,17 +44,19 @@ pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster, asse
 pub use expiry::{SpaceTrend, assess_upkeep, rough_time, urgency};
 pub use interlock_core::witness::Standing;
 pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
+pub use kind::{Kind, Source};
 pub use new_key::{INSTALLATION_TIME, is_new_key};
 pub use probe::{
     Check, Found, KeyCounts, SignerProbeFacts, node_probe, render, signer_probe, web3signer_probe,
 };
-pub use problem::{Delivery, Kind, Problem, Severity, Subject};
+pub use problem::{Problem, Severity, Subject};
 pub use process::{Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
 pub use report::{
     COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, ShareAnswer,
     Shares, SignerReport, one_line,
 };
 pub use rhythm::LOOK_EVERY;
+pub use sight::Sight;
 pub use signers::{Link, SignerFacts};
 pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, allowed_wait, stall_after};
 pub use support::{Feature, Release};

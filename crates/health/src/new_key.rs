@@ -1,7 +1,8 @@
 //! While an operator installs a new key, its signers and nodes are missing. That is shown, but it pages no one.
 
 use crate::key::KeyFacts;
-use crate::problem::{Kind, Problem, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject};
 use interlock_core::{KeyRecord, Protocol};
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,7 @@
 //! Probes answer one question: should this process get requests? One bad key is a problem, but no reason to stop the
 //! others.
 
-use crate::problem::Kind;
+use crate::kind::Kind;
 use crate::process::{MIB, NodeFacts, assess_node};
 use std::time::Duration;
 

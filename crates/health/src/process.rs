@@ -1,7 +1,8 @@
 //! Judges one guard node or signer process by what it knows about itself.
 
 use crate::expiry::{DAY_SECONDS, mild_urgency, urgency};
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Severity, Subject};
 use crate::report::ForkReport;
 use interlock_core::SignerId;
 
@@ -61,8 +62,10 @@ impl NodeFacts {
 /// The problems of a guard node that only it knows. The others are in [`crate::assess_cluster`].
 pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
     let node = &Subject::Node(facts.id);
-    let critical = |kind, text: Option<String>| text.map(|text| Problem::critical(kind, node, text));
-    let warning = |kind, text: Option<String>| text.map(|text| Problem::warning(kind, node, text));
+    let critical =
+        |kind, text: Option<String>| text.map(|text| Problem::new(Severity::Critical, kind, node, text));
+    let warning =
+        |kind, text: Option<String>| text.map(|text| Problem::new(Severity::Warning, kind, node, text));
     let with = |start: &str, error: &Option<String>| error.as_ref().map(|error| format!("{start}: {error}"));
     let space = match facts.free_bytes {
         Some(bytes) => {
@@ -93,7 +96,7 @@ pub(crate) fn assess_revocations(node: &Subject, missing: &[String]) -> Option<P
     let text = format!(
         "its revocation list lacks {count} revoked certificate(s), such as serial {first}: copy the newest ca.pem to it"
     );
-    Some(Problem::warning(Kind::RevocationsMissing, node, text))
+    Some(Problem::of(Kind::RevocationsMissing, node, text))
 }
 
 /// A connected signer process, apart from its keys.
@@ -117,9 +120,8 @@ pub struct ProcessFacts {
 
 pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
     let signer = &Subject::Signer(facts.signer.clone());
-    let mistakes =
-        facts.mistakes.iter().map(|text| Problem::warning(Kind::SignerMisconfigured, signer, text));
-    let load = facts.load_error.iter().map(|text| Problem::warning(Kind::KeysNotLoaded, signer, text));
+    let mistakes = facts.mistakes.iter().map(|text| Problem::of(Kind::SignerMisconfigured, signer, text));
+    let load = facts.load_error.iter().map(|text| Problem::of(Kind::KeysNotLoaded, signer, text));
     let certificate = facts.certificate.iter().map(|certificate| certificate.problem(signer));
     let token = facts.token_seconds.and_then(|left| {
         let severity = urgency(left, facts.token_lifetime_seconds)?;
@@ -130,9 +132,8 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         };
         Some(Problem::new(severity, Kind::TokenExpires, signer, text))
     });
-    let conflict =
-        facts.fork.conflict.iter().map(|text| Problem::warning(Kind::ForkEpochDiffers, signer, text));
-    let advice = facts.fork.advice.iter().map(|text| Problem::advice(Kind::ForkUnprepared, signer, text));
+    let conflict = facts.fork.conflict.iter().map(|text| Problem::of(Kind::ForkEpochDiffers, signer, text));
+    let advice = facts.fork.advice.iter().map(|text| Problem::of(Kind::ForkUnprepared, signer, text));
     let fork = facts.fork_seconds.and_then(|left| {
         let text = match left {
             ..=0 => "it is not prepared for the fork, whose date has passed".to_owned(),
@@ -141,10 +142,10 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         let text = text + ": follow the advice `fork_unprepared` of `interlock status`";
         Some(Problem::new(mild_urgency(left, None)?, Kind::ForkNear, signer, text))
     });
-    let blind = facts.witness_error.iter().map(|text| Problem::warning(Kind::BeaconsBlind, signer, text));
+    let blind = facts.witness_error.iter().map(|text| Problem::of(Kind::BeaconsBlind, signer, text));
     let exits = facts.signs_any_exit.then(|| {
         let text = "any client can exit its validators: set voluntary_exits in [ethereum] to \"refuse\", or to \"allow\" to keep this";
-        Problem::advice(Kind::AnyExit, signer, text)
+        Problem::of(Kind::AnyExit, signer, text)
     });
     mistakes
         .chain(load)

@@ -1,7 +1,8 @@
 //! Judges a split key: how many of its shares take part in signatures.
 
 use crate::key::{KeyFacts, Viewpoint};
-use crate::problem::{Kind, Problem, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject};
 use crate::report::ShareAnswer;
 use crate::signers::SignerFacts;
 use interlock_core::SignerId;
@@ -30,13 +31,13 @@ pub(crate) fn assess_shares(
     };
     let problem = match answering {
         _ if answering < needed => {
-            Some(Problem::critical(Kind::TooFewShares, key, text(&format!(", but {needed} must"))))
+            Some(Problem::of(Kind::TooFewShares, key, text(&format!(", but {needed} must"))))
         }
         _ if answering == all => None,
         _ if answering == needed => {
-            Some(Problem::warning(Kind::SharesMissing, key, text(", so one more failure stops the key")))
+            Some(Problem::of(Kind::SharesMissing, key, text(", so one more failure stops the key")))
         }
-        _ => Some(Problem::warning(Kind::SharesMissing, key, text(""))),
+        _ => Some(Problem::of(Kind::SharesMissing, key, text(""))),
     };
     Some(((answering, all), problem))
 }

@@ -1,7 +1,8 @@
 //! Judges the signers of one key: its holder, its standbys, or the signers of a shared key.
 
 use crate::key::{KeyFacts, Viewpoint};
-use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Severity, Subject};
 use crate::report::{Fault, KeyReport};
 use crate::support::{Feature, Release};
 use interlock_core::{KeyRecord, Policy, SignerId};
@@ -15,6 +16,8 @@ pub struct SignerFacts<'a> {
     /// The answer of the failure detector: this signer would get the lease now.
     pub is_ready: bool,
     pub is_in_maintenance: bool,
+    /// An operator has announced work on it.
+    pub is_announced: bool,
     pub disk_failed: bool,
     pub report: Option<&'a KeyReport>,
     /// `None`: unknown.
@@ -116,7 +119,7 @@ impl KeyFacts<'_> {
 
 pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec<Problem>) {
     let Some(holder) = &facts.holder else {
-        return found.push(Problem::critical(Kind::NoHolder, key, "no signer holds the lease"));
+        return found.push(Problem::of(Kind::NoHolder, key, "no signer holds the lease"));
     };
     let mut add = |severity, kind, what: &str, lasted| {
         let text = format!("the holder {} {what}", holder.name);
@@ -182,7 +185,11 @@ pub(crate) fn limit_absence(problem: &mut Problem, led: Duration) {
 /// The problem of a signer that is not the holder, or that has disconnected.
 pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_>) -> Option<Problem> {
     let problem = |kind, text: &str, lasted| {
-        Some(Problem::warning(kind, &Subject::Signer(signer.name.clone()), text).lasting(lasted))
+        let mut problem = Problem::of(kind, &Subject::Signer(signer.name.clone()), text).lasting(lasted);
+        if facts.is_announced || signer.is_announced {
+            problem.announce();
+        }
+        Some(problem)
     };
     if let Some(fault) = signer.fault(facts) {
         return problem(Kind::SignerUnfit, fault, None);
@@ -220,4 +227,15 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
     };
     let severity = facts.if_leader(Severity::Warning);
     problem(Kind::SignerDisconnected, text, lasted).map(|problem| Problem { severity, ..problem })
+}
+
+/// Marks the problems of a key that announced work explains. Work on some of its signers explains no lost vote.
+pub(crate) fn explain_announced(facts: &KeyFacts<'_>, problems: &mut [Problem], of_signers: &[Problem]) {
+    let are_signers_announced = !of_signers.is_empty() && of_signers.iter().all(|it| it.is_announced);
+    for problem in problems {
+        let lacks_reserve = matches!(problem.kind, Kind::NoStandby | Kind::SharesMissing);
+        if facts.is_announced || lacks_reserve && are_signers_announced {
+            problem.announce();
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! The one measure of slowness: how long a validator node waits for the signatures of a block, against the block time.
 
-use crate::problem::{Kind, Problem, Subject};
+use crate::kind::Kind;
+use crate::problem::{Problem, Subject};
 use crate::times::{ALLOWED_MAX, ALLOWED_MIN, TRIAL_PART_MAX};
 use std::fmt;
 use std::time::Duration;
@@ -48,9 +49,9 @@ pub struct SlowPart {
 impl SlowPart {
     pub fn problem(&self, lasted: Duration) -> Problem {
         let problem = if self.loses_blocks {
-            Problem::warning(Kind::TooSlow, &self.subject, self.to_string())
+            Problem::of(Kind::TooSlow, &self.subject, self.to_string())
         } else {
-            Problem::advice(Kind::Slow, &self.subject, self.to_string())
+            Problem::of(Kind::Slow, &self.subject, self.to_string())
         };
         problem.lasting(Some(lasted))
     }

@@ -324,11 +324,8 @@ impl KeyView {
 
     /// Whether problems of its signers prevent it from signing.
     pub(crate) fn cannot_sign(&self) -> bool {
-        let signs_on = [Kind::ForeignSignature, Kind::MissingBlocks].map(Kind::label);
-        self.troubles
-            .iter()
-            .flatten()
-            .any(|trouble| trouble.severity == CRITICAL && !signs_on.contains(&&*trouble.kind))
+        let stops = |label| Kind::from_label(label).is_none_or(Kind::stops_signing);
+        self.troubles.iter().flatten().any(|trouble| trouble.severity == CRITICAL && stops(&trouble.kind))
     }
 
     /// Whether the node reports a problem of this kind.

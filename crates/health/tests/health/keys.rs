@@ -220,8 +220,7 @@ fn the_list_is_limited_and_hides_no_kind_behind_another() {
     for (fault, count) in [(Fault::StandbysDie, LISTED_MAX + 5), (Fault::Frozen, 1)] {
         let mut world = World::new(KeyType::Cometbft);
         world.fault = Some(fault);
-        let health = world.look();
-        (0..count).for_each(|_| all.add_key(&world.record.name, health.clone()));
+        world.look_with(|facts, health| (0..count).for_each(|_| all.add_key(facts, health.clone())));
     }
     let found = all.problems(Vec::new(), &mut FirstSeen::default(), Instant::now());
     assert_eq!((found[0].kind, all.count(Kind::NoStandby)), (Kind::Frozen, LISTED_MAX + 5));

@@ -3,8 +3,10 @@
 
 mod cluster;
 mod expiry;
+mod fleet;
 mod keys;
 mod manual;
+mod pager;
 mod probes;
 mod real_causes;
 mod world;

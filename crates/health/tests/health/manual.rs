@@ -1,6 +1,6 @@
-//! Each kind of problem has a page that exists, and a row in the manual.
+//! Each kind of problem has a page that exists, a Prometheus rule, and a row in the manual.
 
-use interlock_health::Kind;
+use interlock_health::{Kind, Severity, Source};
 use std::path::Path;
 
 pub(crate) fn read(file: &str) -> String {
@@ -21,5 +21,28 @@ fn each_kind_has_its_page_and_its_row() {
             page if page.starts_with("IL-") => assert!(on_call.contains(page), "{page}"),
             page => drop(read(page)),
         }
+    }
+}
+
+/// Whether a list of alternatives in a query, such as `"a|b_.*"`, has this label.
+fn selects(query: &str, label: &str) -> bool {
+    let mut patterns = query.split('"').skip(1).step_by(2).flat_map(|list| list.split('|'));
+    patterns.any(|it| it == label || it.strip_suffix(".*").is_some_and(|start| label.starts_with(start)))
+}
+
+#[test]
+fn each_kind_has_a_rule_that_selects_it() {
+    let alerts = read("deploy/prometheus/alerts.yml");
+    for kind in Kind::ALL {
+        let (_, rule) = alerts.split_once(&format!("alert: {}\n", kind.alert())).unwrap();
+        let query = rule.lines().next().unwrap();
+        if kind.source() == Source::Command {
+            // No metric has it. Its rule reads the effect.
+        } else if query.contains("interlock_problem{") || query.contains("interlock_keys") {
+            assert!(selects(query, kind.label()), "{} lacks {}", kind.alert(), kind.label());
+        } else if query.contains("interlock_alarms") {
+            assert!(kind.is_listed(), "{kind:?}");
+        }
+        assert_eq!(query.contains("interlock_advice"), kind.severity() == Severity::Advice, "{kind:?}");
     }
 }

@@ -11,6 +11,8 @@ const KEYS: &str = "crates/cli/tests/table/problems/keys.rs";
 const SIGNERS: &str = "crates/cli/tests/table/problems/signers.rs";
 const WITNESS: &str = "crates/cli/tests/table/problems/witness.rs";
 const NODES: &str = "crates/node/tests/nodes/problems.rs";
+const WEBHOOK: &str = "crates/node/tests/nodes/webhook.rs";
+const DETECTOR: &str = "crates/node/src/failover/driver_tests.rs";
 const UPGRADE: &str = "chaos-tests/tests/processes/upgrade.rs";
 const DIVERGENCE: &str = "crates/node/tests/nodes/divergence.rs";
 
@@ -60,6 +62,12 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         Waiting | NotInSet | WitnessBlind | HolderCatchingUp | OwnKeyFile => {
             (WITNESS, "a_new_validator_node_is_not_ready")
         }
+
+        NoCandidate => {
+            (WEBHOOK, "each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_nodes")
+        }
+        AutomationPaused => (WEBHOOK, "a_pause_that_holds_a_lease_back_is_an_alarm_until_it_is_lifted"),
+        SignerTwice => (DETECTOR, "every_key_gets_its_alarm_for_each_kind_of_problem"),
 
         NodeBehind => (NODES, "a_node_catches_up_over_a_slow_network"),
         NodeUnconfirmed => {

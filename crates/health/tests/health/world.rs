@@ -12,7 +12,7 @@ use interlock_health::{
 };
 use std::time::{Duration, Instant};
 
-const OPEN: Link = Link::Open { is_fit: true, node_gone: None, catching_up: None };
+pub(crate) const OPEN: Link = Link::Open { is_fit: true, node_gone: None, catching_up: None };
 const UNFIT: Link = Link::Open { is_fit: false, node_gone: None, catching_up: None };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -218,12 +218,15 @@ impl World {
         }
         self.now = look;
         let mut all = Assessment::default();
-        let health = self.look();
-        all.add_key(&self.record.name, health);
+        self.look_with(|facts, health| all.add_key(facts, health));
         all.problems(Vec::new(), &mut self.first_seen, self.now)
     }
 
     pub(crate) fn look(&mut self) -> KeyHealth {
+        self.look_with(|_, health| health)
+    }
+
+    pub(crate) fn look_with<T>(&mut self, read: impl FnOnce(&KeyFacts<'_>, KeyHealth) -> T) -> T {
         if self.record.state == KeyState::Active || matches!(self.record.state, KeyState::Frozen { .. }) {
             self.record.state = match self.fault {
                 Some(Fault::Frozen) => KeyState::Frozen { reason: Reason::parse("test").unwrap() },
@@ -234,6 +237,7 @@ impl World {
         let signers: Vec<SignerFacts<'_>> = (0..3)
             .map(|number| SignerFacts {
                 is_in_maintenance: false,
+                is_announced: false,
                 name: &names[number],
                 link: self.link(number),
                 is_ready: self.link(number) == OPEN || self.fault == Some(Fault::NoBakerAsks),
@@ -262,9 +266,11 @@ impl World {
             unapproved: None,
             chain: self.chain.as_ref(),
             has_silence_alarm: self.has_silence_alarm,
+            has_left_set_alarm: false,
+            is_announced: false,
         };
         self.history.observe(&facts, self.now);
-        self.history.assess(&facts, self.now)
+        read(&facts, self.history.assess(&facts, self.now))
     }
 
     fn link(&self, number: usize) -> Link {

@@ -5,6 +5,7 @@ use crate::config::Limits;
 use interlock_core::Reason;
 use interlock_core::events::UsedCertificate;
 use interlock_host::{AddressSlots, Listener, Slot, Stream};
+use interlock_proto::Role;
 use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, Watch, Watched, facts_of, owner_of};
 use std::io;
 use std::net::SocketAddr;
@@ -96,7 +97,7 @@ impl Acceptor {
     async fn handshake(self, stream: Stream, from: SocketAddr, slots: (Slot, OwnedSemaphorePermit)) {
         let counts = &self.accounts.counts;
         let patience = Duration::from_millis(self.accounts.limits.handshake_timeout_ms);
-        match timeout(patience, self.identify_caller(stream, patience)).await {
+        match timeout(patience, self.identify_caller(stream, from, patience)).await {
             Ok(Ok(Some(connection))) => {
                 drop(slots);
                 // If the server has ended, the connection is dropped.
@@ -122,6 +123,7 @@ impl Acceptor {
     async fn identify_caller(
         &self,
         stream: Stream,
+        from: SocketAddr,
         patience: Duration,
     ) -> io::Result<Option<AcceptedConnection>> {
         stream.set_nodelay(true)?;
@@ -135,6 +137,9 @@ impl Acceptor {
                 serial: Reason::lossy(&facts.serial),
             };
             self.accounts.counts.certificates.lock().insert(owner.clone(), used);
+            if let (Role::Signer, Ok(name)) = (owner.role, owner.name.parse()) {
+                self.accounts.counts.signer_hosts.lock().insert(name, from.ip().to_canonical());
+            }
         }
         let account = self.accounts.of(owner.as_ref().ok());
         let Some(slots) = account.connect() else { return Ok(None) };

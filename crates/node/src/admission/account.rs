@@ -3,12 +3,14 @@
 use crate::admission::access::{Kind, Method};
 use crate::admission::bucket::Bucket;
 use crate::config::Limits;
+use interlock_core::SignerId;
 use interlock_core::events::UsedCertificate;
 use interlock_host::Mutex;
 use interlock_proto::{Identity, Role};
 use interlock_telemetry::metrics::Counter;
 use interlock_tls::OwnerError;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -33,6 +35,8 @@ pub(crate) struct AdmissionCounts {
     pub(crate) role: Counter,
     /// The certificate with which each caller has last connected.
     pub(crate) certificates: Mutex<BTreeMap<Identity, UsedCertificate>>,
+    /// From where each signer has last connected.
+    pub(crate) signer_hosts: Mutex<BTreeMap<SignerId, IpAddr>>,
 }
 
 /// All callers of one port.

@@ -84,6 +84,8 @@ pub struct Webhook {
     pub keys: Option<Vec<String>>,
     pub except_keys: Vec<String>,
     pub severity: Level,
+    /// A program gets incidents, as the other formats do, and not each problem.
+    pub incidents: bool,
     /// The time between two signs of life, or two messages about one critical problem.
     pub every_seconds: Option<u64>,
 }
@@ -104,6 +106,7 @@ impl Default for Webhook {
             keys: None,
             except_keys: Vec::new(),
             severity: Level::Advice,
+            incidents: false,
             every_seconds: None,
         }
     }
@@ -196,6 +199,9 @@ impl Webhook {
             }
             _ if self.every_seconds.is_some_and(|every| !(1..=EVERY_SECONDS_MAX).contains(&every)) => {
                 Some("every_seconds: use 1 to 604800")
+            }
+            format if self.incidents && format != Format::Json => {
+                Some("incidents is only for format = \"json\": remove it")
             }
             Format::Heartbeat
                 if self.keys.is_some() || !self.except_keys.is_empty() || self.severity != Level::Advice =>

@@ -1,10 +1,11 @@
 //! Asks a peer for its audit chain value at one log index. It alternates between the channel for votes and the channel
 //! for log entries, which keeps both open. The leader also answers with its current alarms.
 
-use crate::failover::{Alarm, AlarmKind, Alarms, Findings};
+use crate::failover::{Alarms, Findings};
 use crate::raft::{Lane, PeerNetwork, with_timeout};
 use interlock_core::AuditChain;
 use interlock_core::events::{self, AlarmRecord};
+use interlock_health::incident::Alarm;
 use interlock_health::{Kind, Problem, Severity, Subject, one_line};
 use interlock_proto::{key_id, raft as proto};
 use interlock_store::{GuardNode, StoredMembership, codec};
@@ -73,11 +74,15 @@ impl Alarms {
     }
 }
 
-/// Returns `None` for a kind of alarm that only a later release knows.
+/// An older leader says only that it has an alarm. `None`: this release does not know its kind.
 fn heard_alarm(alarm: &proto::LeaderAlarm) -> Option<AlarmRecord> {
-    let (key, kind) = (key_id(&alarm.key_id).ok()?, AlarmKind::from_label(&alarm.kind)?);
-    events::from_bytes(&alarm.record)
-        .or_else(|| Some(Alarm::of_older_leader((key, kind), alarm.raised_at_ms)))
+    if let Some(record) = events::from_bytes(&alarm.record) {
+        return Some(record);
+    }
+    let (key, kind) = (key_id(&alarm.key_id).ok()?, Kind::from_label(&alarm.kind)?);
+    let severity = if kind.is_listed() { Severity::Critical } else { kind.severity().max(Severity::Warning) };
+    let problem = Problem::new(severity, kind, &Subject::Cluster, "raised by the leader before this one");
+    Some(AlarmRecord { is_delivered: true, ..Alarm::of(&problem, alarm.raised_at_ms).to_record((key, kind)) })
 }
 
 #[cfg(test)]
@@ -86,7 +91,7 @@ mod tests {
     use interlock_core::{KeyId, KeyName};
 
     /// What a node inherits after these answers. Each has the labels of the leader's alarms, or is from a follower.
-    fn inherited(answers: &[Option<Vec<&str>>]) -> Vec<(KeyId, AlarmKind, Option<u64>)> {
+    fn inherited(answers: &[Option<Vec<&str>>]) -> Vec<(KeyId, Kind, Option<u64>)> {
         let alarm = |kind: &&str| proto::LeaderAlarm {
             key_id: vec![7; 32],
             kind: (*kind).to_owned(),
@@ -99,7 +104,8 @@ mod tests {
                 kinds.as_ref().map(|kinds| proto::LeaderAlarms { alarms: kinds.iter().map(alarm).collect() });
             known.hear_answer(&proto::ChainAnswer { alarms, ..proto::ChainAnswer::default() });
         }
-        known.inherit(|_| KeyName::parse("val").ok(), Instant::now());
+        known.lead(|_| KeyName::parse("val").ok());
+        known.take_over(None, Instant::now());
         known.list().0.into_iter().map(|(key, kind, alarm)| (key, kind, alarm.raised_at_ms)).collect()
     }
 
@@ -108,8 +114,8 @@ mod tests {
         let first = || Some(vec!["no_candidate"]);
         let only = |kind| [(KeyId([7; 32]), kind, Some(5))];
         assert_eq!(inherited(&[first(), Some(vec![])]), []);
-        assert_eq!(inherited(&[first(), None]), only(AlarmKind::NoCandidate));
-        for kind in AlarmKind::ALL {
+        assert_eq!(inherited(&[first(), None]), only(Kind::NoCandidate));
+        for kind in crate::failover::DETECTED_KINDS {
             assert_eq!(inherited(&[first(), Some(vec!["of_a_later_release", kind.label()])]), only(kind));
         }
     }

@@ -1,14 +1,16 @@
 //! Finds the alarms that are new since the last tick. An alarm is reported when it is raised, when its text changes,
 //! and when it ends. This file is pure.
 
-use crate::failover::{Alarm, AlarmKind, Alarms, News};
+use crate::failover::{Alarms, News};
 use interlock_core::KeyId;
+use interlock_health::Kind;
+use interlock_health::incident::Alarm;
 use std::collections::BTreeMap;
 
 /// The alarms that one receiver already knows.
 #[derive(Debug, Default)]
 pub(crate) struct AlarmNews {
-    reported: BTreeMap<(KeyId, AlarmKind), Alarm>,
+    reported: BTreeMap<(KeyId, Kind), Alarm>,
     step_downs: u64,
 }
 
@@ -25,7 +27,10 @@ impl AlarmNews {
         for (key, kind, alarm) in alarms.into_iter().filter(|(key, ..)| only.is_none_or(|only| only == *key))
         {
             // The previous leader has reported an inherited alarm, and it may have ended since.
-            if self.reported.remove(&(key, kind)).as_ref() != Some(&alarm) && !alarm.inherited {
+            let is_same = |known: Alarm| {
+                !known.is_inherited && known.text == alarm.text && known.raised_at_ms == alarm.raised_at_ms
+            };
+            if !self.reported.remove(&(key, kind)).is_some_and(is_same) && !alarm.is_inherited {
                 news.push(News { key, kind, alarm: alarm.clone(), over: false, ended_at_ms: None });
             }
             now.insert((key, kind), alarm);
@@ -36,8 +41,9 @@ impl AlarmNews {
         }
         let ended = raised.ended();
         news.extend(over.into_iter().map(|((key, kind), alarm)| {
-            let is_match =
-                |ended: &&News| (ended.key, ended.kind, ended.alarm.since) == (key, kind, alarm.since);
+            let is_match = |ended: &&News| {
+                (ended.key, ended.kind, ended.alarm.raised_at_ms) == (key, kind, alarm.raised_at_ms)
+            };
             let ended_at_ms = ended.iter().rev().find(is_match).and_then(|ended| ended.ended_at_ms);
             News { key, kind, alarm, over: true, ended_at_ms }
         }));
@@ -48,25 +54,19 @@ impl AlarmNews {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_core::KeyName;
-    use std::time::{Duration, Instant};
+    use std::time::Instant;
 
     const KEY: KeyId = KeyId([3; 32]);
 
+    #[derive(Default)]
     struct World {
         raised: Alarms,
         news: AlarmNews,
-        start: Instant,
     }
 
     impl World {
-        fn new() -> Self {
-            Self { raised: Alarms::default(), news: AlarmNews::default(), start: Instant::now() }
-        }
-
-        fn raise(&self, text: &str, after_ms: u64) {
-            let (name, now) = (KeyName::parse("val").unwrap(), self.start + Duration::from_millis(after_ms));
-            self.raised.raise(KEY, AlarmKind::NoCandidate, &name, text.to_owned(), now);
+        fn raise(&self, text: &str) {
+            self.raised.find(&[(KEY, "val", Kind::NoCandidate, text)]);
         }
 
         fn tick(&mut self, only: Option<KeyId>) -> Vec<(String, bool)> {
@@ -80,17 +80,17 @@ mod tests {
 
     #[test]
     fn an_alarm_is_told_once_again_when_it_says_more_and_when_it_is_over() {
-        let mut world = World::new();
+        let mut world = World::default();
         assert_eq!(world.tick(None), []);
-        world.raise("nobody can take it", 0);
+        world.raise("nobody can take it");
         assert_eq!(world.tick(None), reported("nobody can take it", false));
         assert_eq!(world.tick(None), []);
-        world.raise("still nobody", 1);
+        world.raise("still nobody");
         assert_eq!(world.tick(None), reported("still nobody", false));
-        world.raised.clear(KEY, AlarmKind::NoCandidate);
+        world.raised.find(&[]);
         assert_eq!(world.tick(None), reported("still nobody", true));
         assert_eq!(world.tick(None), []);
-        world.raise("still nobody", 2);
+        world.raise("still nobody");
         assert_eq!(world.tick(Some(KeyId([4; 32]))), []);
         assert_eq!(world.tick(Some(KEY)), reported("still nobody", false));
     }
@@ -98,22 +98,24 @@ mod tests {
     /// Bug: if an alarm ended while the leader changed, its end was never reported.
     #[test]
     fn the_end_of_an_inherited_alarm_is_told() {
-        let mut world = World::new();
-        world.raised.hear(vec![Alarm::of_older_leader((KEY, AlarmKind::NoCandidate), Some(7))]);
-        world.raised.inherit(|_| KeyName::parse("val").ok(), world.start);
+        let mut world = World::default();
+        world.raise("no standby");
+        world.raised.follow();
+        world.raised.lead(|_| None);
+        world.raised.take_over(None, Instant::now());
         assert_eq!(world.tick(None), []);
-        world.raised.clear(KEY, AlarmKind::NoCandidate);
-        assert_eq!(world.tick(None), reported("raised by the leader before this one", true));
+        world.raised.find(&[]);
+        assert_eq!(world.tick(None), reported("no standby", true));
     }
 
     #[test]
     fn a_node_that_stops_leading_does_not_say_that_all_is_over() {
-        let mut world = World::new();
-        world.raise("nobody can take it", 0);
+        let mut world = World::default();
+        world.raise("nobody can take it");
         world.tick(None);
-        world.raised.clear_all();
+        world.raised.follow();
         assert_eq!(world.tick(None), []);
-        world.raise("nobody can take it", 0);
+        world.raise("nobody can take it");
         assert_eq!(world.tick(None), reported("nobody can take it", false), "it leads again");
     }
 }

@@ -3,7 +3,6 @@
 use super::Cause;
 use super::overrun::is_running;
 use super::testing::{KEY, Plain, World, holder, moves, reason, record, report};
-use super::{AlarmKind, Alarms};
 use crate::config::Failover;
 use crate::sessions::KeyReport;
 use interlock_core::{KeyId, KeyRecord, KeyState};
@@ -73,22 +72,6 @@ fn a_quarantined_key_gets_no_holder_but_its_signatures_are_checked() {
     ] {
         let key = KeyRecord { state, ..record(None, None) };
         assert_eq!((world.decide(1, &key), is_running(&key)), (Plain::Keep, runs), "{:?}", key.state);
-    }
-}
-
-/// Nodes pass alarms to each other by these labels.
-#[test]
-fn each_kind_of_alarm_is_known_by_its_label_and_ends_alone() {
-    let (alarms, name) = (Alarms::default(), "val".parse().unwrap());
-    let labels = ["no_candidate", "signed_unapproved", "automation_paused", "signer_twice", "not_voting"];
-    let kinds = labels.map(|label| AlarmKind::from_label(label).unwrap());
-    for kind in kinds {
-        assert!(alarms.raise(KEY, kind, &name, String::new(), std::time::Instant::now()), "{kind:?}");
-    }
-    for (ended, kind) in kinds.into_iter().enumerate() {
-        alarms.clear(KEY, kind);
-        let left: Vec<&str> = alarms.list().0.iter().map(|(_, kind, _)| kind.label()).collect();
-        assert_eq!(left, labels[ended + 1..]);
     }
 }
 

@@ -1,6 +1,5 @@
 //! Runs the failure detector on the leader, and proposes the failovers that it decides.
 
-use crate::failover::AlarmKind;
 use crate::failover::Cause;
 use crate::failover::Executor;
 use crate::failover::commit_wait::CommitWait;
@@ -12,7 +11,7 @@ use crate::leadership::{hears_majority, is_sole_voter};
 use crate::raft::Peers;
 use interlock_core::Verdict;
 use interlock_core::events::{Act, Note};
-use interlock_health::REPORT_KEYS_MAX;
+use interlock_health::{Kind, REPORT_KEYS_MAX};
 use interlock_planner::leader::Sign;
 use interlock_planner::times::SPACING;
 use interlock_store::{AppliedEntry, Subscription};
@@ -82,7 +81,11 @@ impl Running {
 
     async fn tick(&mut self, now: Instant) {
         let (is_complete, is_leader) = (self.read_applied(now), self.executor.cluster.raft.is_leader());
-        if !is_leader {
+        if is_leader {
+            let state = &self.executor.cluster.state;
+            self.executor.findings.alarms.lead(|key| state.read(|it| Some(it.state.key(key)?.name.clone())));
+        } else {
+            self.executor.findings.alarms.follow();
             self.failed_moves = FailedMoves::default();
         }
         let commits_in_time = !is_leader || self.check_commits(now);
@@ -102,7 +105,7 @@ impl Running {
             state: &executor.cluster.state,
             drains: &executor.drains,
             identity: Some(executor.proposer.identity()),
-            alarms: &executor.findings.alarms,
+            detections: &executor.findings.detections,
             is_leader,
             hears_majority: has_majority.unwrap_or(true) && commits_in_time,
             is_complete,
@@ -115,8 +118,8 @@ impl Running {
             executor.cluster.leadership.report(Sign::KeyWithoutSigner);
         }
         checked.to_try.into_iter().for_each(|key| executor.sessions.trials.suspect(key));
-        self.raise_no_standby(checked.stuck_keys, now);
-        self.raise_duplicates(checked.duplicates, now);
+        self.record_no_standby(checked.stuck_keys, now);
+        self.record_duplicates(checked.duplicates, now);
         checked.reported.into_iter().for_each(|reported| self.check_reported(reported));
         if !checked.lease_moves.is_empty() {
             self.move_leases(checked.lease_moves);
@@ -178,31 +181,21 @@ impl Running {
         }
     }
 
-    fn raise_no_standby(&self, stuck: Vec<StuckKey>, now: Instant) {
-        let alarms = &self.executor.findings.alarms;
-        let news: Vec<StuckKey> = stuck
-            .into_iter()
-            .filter(|StuckKey { key, name, protocol, cause, is_expected }| {
-                !is_expected
-                    && alarms.raise(
-                        *key,
-                        AlarmKind::NoCandidate,
-                        name,
-                        cause.without_candidate(*protocol),
-                        now,
-                    )
-            })
-            .collect();
-        log_stuck_keys(&news);
+    fn record_no_standby(&self, mut stuck: Vec<StuckKey>, now: Instant) {
+        stuck.retain(|StuckKey { key, protocol, cause, is_expected, .. }| {
+            let text = cause.without_candidate(*protocol);
+            !is_expected && self.executor.findings.detections.set(*key, Kind::NoCandidate, text, now)
+        });
+        log_stuck_keys(&stuck);
     }
 
-    fn raise_duplicates(&self, duplicates: Vec<DuplicateSigner>, now: Instant) {
+    fn record_duplicates(&self, duplicates: Vec<DuplicateSigner>, now: Instant) {
         for DuplicateSigner { key, name, processes: [one, other] } in duplicates {
             let signer = &one.signer;
             let text = format!(
                 "two processes of signer {signer} serve this key, {one} and {other}: stop one of them"
             );
-            if self.executor.findings.alarms.raise(key, AlarmKind::SignerTwice, &name, text, now) {
+            if self.executor.findings.detections.set(key, Kind::SignerTwice, text, now) {
                 warn!(key = %name, %one, %other, "two processes of one signer serve this key: stop one of them");
             }
         }
@@ -287,7 +280,7 @@ async fn freeze_if_unapproved(executor: &Executor, reported: &ReportedSignature)
     let Some(Freeze { name, text, command }) = confirm(reported, cluster, up_to_date, record).await else {
         return;
     };
-    if findings.alarms.raise(reported.key, AlarmKind::SignedUnapproved, &name, text.clone(), Instant::now()) {
+    if findings.detections.set(reported.key, Kind::SignedUnapproved, text.clone(), Instant::now()) {
         error!(key = %name, text, "a signer signed without an approval: key frozen");
     }
     match proposer.propose(command).await {

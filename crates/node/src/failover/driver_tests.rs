@@ -19,8 +19,8 @@ async fn next(results: &mut mpsc::UnboundedReceiver<Event>) -> Event {
     tokio::time::timeout(DEADLINE, results.recv()).await.expect("the result of a task").unwrap()
 }
 
-fn alarms(node: &LoneNode) -> Vec<(KeyId, AlarmKind)> {
-    node.findings.alarms.list().0.into_iter().map(|(key, kind, _)| (key, kind)).collect()
+fn alarms(node: &LoneNode) -> Vec<(KeyId, Kind)> {
+    node.findings.detections.list()
 }
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn every_key_gets_its_alarm_for_each_kind_of_problem() {
     for seconds in [0, 61, 72] {
         running.tick(start + Duration::from_secs(seconds)).await;
     }
-    let kinds = [AlarmKind::NoCandidate, AlarmKind::SignerTwice];
+    let kinds = [Kind::NoCandidate, Kind::SignerTwice];
     let expected: Vec<_> = keys.iter().flat_map(|key| kinds.map(|kind| (*key, kind))).collect();
     assert_eq!(alarms(&node), expected);
 }
@@ -134,7 +134,7 @@ async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_late
     for _ in &keys {
         running.handle(next(&mut results).await, Instant::now()).await;
     }
-    assert_eq!(alarms(&node), [keys[0], keys[1]].map(|key| (key, AlarmKind::SignedUnapproved)));
+    assert_eq!(alarms(&node), [keys[0], keys[1]].map(|key| (key, Kind::SignedUnapproved)));
     for key in keys {
         assert!(matches!(node.record(key).state, KeyState::Frozen { .. }));
         assert!(running.detector.health.mark_in_flight(key), "no command is in flight any more");

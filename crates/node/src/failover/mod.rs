@@ -6,12 +6,12 @@
 //! | calls the planner | `tick`, `attention`, `signer_health` | `leader` |
 //! | moves | `driver`, `blocked`, `executor`, `drain` | `leader` |
 //!
-//! `overrun` freezes a key after a signature without an approval. `alarms`, `counts` and `denials` inform operators.
+//! `overrun` freezes a key after a signature without an approval. `detections`, `counts` and `denials` are facts for
+//! health and metrics.
 //!
 //! A key is checked when something changed or a time limit has ended, and otherwise once in a round. So 100,000 keys
 //! cost little.
 
-mod alarm;
 mod alarm_news;
 mod alarms;
 mod attention;
@@ -19,6 +19,7 @@ mod blocked;
 mod commit_wait;
 mod counts;
 mod denials;
+mod detections;
 pub(crate) mod drain;
 mod driver;
 mod executor;
@@ -51,18 +52,20 @@ mod tick_tests;
 #[cfg(test)]
 mod worlds_tests;
 
-pub(crate) use alarm::{Alarm, AlarmId, AlarmKind, alarm_id};
 pub(crate) use alarm_news::AlarmNews;
-pub(crate) use alarms::{AlarmSet, Alarms, FoundProblem, News};
+pub(crate) use alarms::{Alarms, News, alarm_age};
 pub(crate) use counts::FailoverCounts;
+pub(crate) use detections::{DETECTED_KINDS, Detections};
 pub(crate) use driver::run;
 pub(crate) use executor::Executor;
 pub(crate) use interlock_planner::lease::Cause;
 pub(crate) use leader::place_leader;
+pub(crate) use overrun::is_running;
 pub(crate) use survey::Surveyor;
 pub(crate) use view::View;
 
 use interlock_core::KeyId;
+use interlock_health::incident::Open;
 use interlock_health::{Problem, Refusals};
 use interlock_host::Mutex;
 use interlock_planner::SlowParts;
@@ -80,8 +83,9 @@ pub(crate) struct Findings {
     /// The region and the own problems of each peer, from its last answer.
     pub(crate) peers: Mutex<BTreeMap<u64, (String, Vec<Problem>)>>,
     /// The alarm that only a node without a leader can send.
-    pub(crate) leaderless: Mutex<AlarmSet>,
+    pub(crate) leaderless: Mutex<Open>,
     pub(crate) alarms: Alarms,
+    pub(crate) detections: Detections,
     pub(crate) counts: FailoverCounts,
     pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,
     /// Asks for a trial of the guard nodes, because votes or commits are late.

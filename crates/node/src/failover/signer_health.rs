@@ -4,12 +4,12 @@
 use crate::config::Failover;
 use crate::failover::attention::Attention;
 use crate::failover::overrun::{ReportedSignature, is_running, reported_signature};
-use crate::failover::{AlarmKind, Cause, Memories, View};
+use crate::failover::{Cause, DETECTED_KINDS, Memories, View};
 use crate::sessions::side_by_side;
 use interlock_core::{
     Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, State, Verdict,
 };
-use interlock_health::{INSTALLATION_TIME, is_new_key};
+use interlock_health::{INSTALLATION_TIME, Kind, is_new_key};
 use interlock_planner::lease::{Decision, Facts, Memory, Move, Plan, plan};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
@@ -56,7 +56,7 @@ pub(crate) struct CheckedKeys {
     pub(crate) lease_moves: Vec<LeaseMove>,
     pub(crate) stuck_keys: Vec<StuckKey>,
     /// Keys whose alarm of this kind has ended.
-    pub(crate) ended_alarms: Vec<(KeyId, AlarmKind)>,
+    pub(crate) ended_alarms: Vec<(KeyId, Kind)>,
     /// Reported signatures without an approval, as far as this node knows.
     pub(crate) reported: Vec<ReportedSignature>,
     pub(crate) duplicates: Vec<DuplicateSigner>,
@@ -130,7 +130,7 @@ impl SignerHealth {
                 // The key was removed, so its alarms end.
                 self.keys.remove(key);
                 self.memories.lock().remove(key);
-                checked.ended_alarms.extend(AlarmKind::ALL.map(|kind| (*key, kind)));
+                checked.ended_alarms.extend(DETECTED_KINDS.map(|kind| (*key, kind)));
                 continue;
             };
             if !self.in_flight.contains(key) {
@@ -181,7 +181,7 @@ impl SignerHealth {
             }
         }
         if had_no_standby && !memory.no_standby {
-            checked.ended_alarms.push((key, AlarmKind::NoCandidate));
+            checked.ended_alarms.push((key, Kind::NoCandidate));
         }
         if let Some(again_at) = judged.again_at.or(installed_by) {
             self.attention.check(key, again_at);
@@ -273,7 +273,7 @@ fn check_approvals(
     }
     let reported = reported_signature(view, key, record).filter(|_| !is_retired);
     if std::mem::replace(&mut memory.signed_unapproved, reported.is_some()) && reported.is_none() {
-        checked.ended_alarms.push((key, AlarmKind::SignedUnapproved));
+        checked.ended_alarms.push((key, Kind::SignedUnapproved));
     }
     checked.reported.extend(reported);
 }
@@ -290,7 +290,7 @@ fn check_duplicates(
     let pair = |signer| side_by_side(view.sessions, (signer, key), silence, view.now);
     let pair = record.signers.iter().find_map(pair);
     if std::mem::replace(&mut memory.has_duplicate, pair.is_some()) && pair.is_none() {
-        checked.ended_alarms.push((key, AlarmKind::SignerTwice));
+        checked.ended_alarms.push((key, Kind::SignerTwice));
     }
     let duplicate = |processes: [&Holder; 2]| DuplicateSigner {
         key,

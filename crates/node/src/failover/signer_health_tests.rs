@@ -1,7 +1,7 @@
 //! What a node remembers from the log, and how that affects the next tick.
 
-use super::AlarmKind;
 use super::Cause;
+use super::DETECTED_KINDS;
 use super::View;
 use super::signer_health::{CheckedKeys, SignerHealth};
 use super::testing::{World, holder, position, report};
@@ -13,6 +13,7 @@ use interlock_core::{
     Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Holder, KeyId, KeyName, LogPosition,
     Policy, PublicKey, Reason, State,
 };
+use interlock_health::Kind;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -165,7 +166,7 @@ fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_r
     assert_eq!(node.tick(1).stuck_keys.len(), 1);
     node.hear(&alpha, 2, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
     let found = node.tick(3);
-    assert_eq!(found.ended_alarms, [(key, AlarmKind::NoCandidate)]);
+    assert_eq!(found.ended_alarms, [(key, Kind::NoCandidate)]);
     assert_eq!((found.reported.len(), found.reported[0].signed), (1, position(3)));
     let reason = Reason::parse("looked into").unwrap();
     let version = |node: &Node| node.state.key(key).unwrap().version;
@@ -183,7 +184,7 @@ fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_r
     let unfreeze = Action::Unfreeze { expected_version: version(&node), reason };
     node.apply(7, Command { cluster: CLUSTER, key, action: unfreeze });
     let found = node.tick(8);
-    assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, AlarmKind::SignedUnapproved)]));
+    assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, Kind::SignedUnapproved)]));
 }
 
 /// Bug: a connected signer took the lease by a single call, but its heartbeats contained only other keys. It kept the
@@ -394,7 +395,7 @@ fn two_processes_of_one_signer_are_told_and_a_restart_is_not() {
     assert_eq!(found.duplicates[0].processes, [alpha.clone(), other.clone()]);
     node.world.sessions.closed(&other, 1, node.world.at(6_100));
     let found = node.tick(6_100);
-    assert_eq!((found.duplicates, found.ended_alarms), (vec![], vec![(node.key, AlarmKind::SignerTwice)]));
+    assert_eq!((found.duplicates, found.ended_alarms), (vec![], vec![(node.key, Kind::SignerTwice)]));
 }
 
 #[test]
@@ -407,11 +408,11 @@ fn the_alarms_of_a_key_end_when_it_is_retired_or_removed() {
     let action = Action::Retire { expected_version: node.state.key(key).unwrap().version, reason };
     node.apply(2, Command { cluster: CLUSTER, key, action });
     let found = node.tick(3);
-    assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, AlarmKind::SignedUnapproved)]));
+    assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, Kind::SignedUnapproved)]));
     node.key = KeyId([9; 32]);
     assert_eq!(
         node.tick(4).ended_alarms,
-        AlarmKind::ALL.map(|kind| (node.key, kind)),
+        DETECTED_KINDS.map(|kind| (node.key, kind)),
         "nobody knows this key"
     );
 }
@@ -424,5 +425,5 @@ fn an_alarm_does_not_end_when_a_silent_holder_disconnects() {
     assert_eq!(node.tick(10_002).ended_alarms, []);
 
     node.hear(&holder("alpha", 2), 11_000, report(Some(9)));
-    assert_eq!(node.tick(11_000).ended_alarms, [(node.key, AlarmKind::NoCandidate)]);
+    assert_eq!(node.tick(11_000).ended_alarms, [(node.key, Kind::NoCandidate)]);
 }

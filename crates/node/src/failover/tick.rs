@@ -6,18 +6,18 @@
 
 use crate::config::Failover;
 use crate::failover::Cause;
+use crate::failover::Detections;
 use crate::failover::View;
 use crate::failover::attention::Attention;
 use crate::failover::blocked::BlockedMoves;
 use crate::failover::drain::Drains;
-use crate::failover::overrun::is_running;
 use crate::failover::signer_health::{CheckedKeys, SignerHealth};
 use crate::failover::suspicion::dropped_together;
 use crate::failover::watch::Watch;
-use crate::failover::{AlarmKind, Alarms};
 use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
-use interlock_core::{KeyId, KeyRecord, KeyState, State, identity};
+use interlock_core::{KeyId, State};
+use interlock_health::Kind;
 use interlock_planner::SlowParts;
 use interlock_planner::leader::{Response, Suspicion};
 use interlock_planner::times::{BLOCKED_AGAIN, ROUND, TICK};
@@ -43,7 +43,7 @@ pub(super) struct TickInput<'a, S> {
     pub(super) drains: &'a Drains,
     /// Knows which identity leases have expired. `None` in a test that checks this itself.
     pub(super) identity: Option<&'a IdentityLeases>,
-    pub(super) alarms: &'a Alarms,
+    pub(super) detections: &'a Detections,
     pub(super) is_leader: bool,
     /// Whether a majority has answered this leader recently, and commits in time.
     pub(super) hears_majority: bool,
@@ -112,14 +112,10 @@ impl Detector {
             self.blocked_moves.forget_old(now);
         }
         let Some(watching_since) = self.watch.tick(input.is_leader, now) else {
-            self.stop_checking(input.alarms);
+            self.stop_checking(input.detections);
             return Decisions::default();
         };
         let all_keys = || input.state.read_state(|state| state.keys().map(|(key, _)| key).collect());
-        if self.leading_since.is_none() {
-            let name = |key| input.state.read_state(|state| Some(state.key(key)?.name.clone()));
-            input.alarms.inherit(name, now);
-        }
         if self.leading_since.is_none() || !input.is_complete {
             self.leading_since.get_or_insert(now);
             self.health.attention.check_all(all_keys(), now);
@@ -134,8 +130,7 @@ impl Detector {
             self.health.hears_no_majority(now);
         }
         let mut checked = self.check_due_keys(input, watching_since, now).await;
-        checked.ended_alarms.iter().for_each(|(key, kind)| input.alarms.clear(*key, *kind));
-        self.end_inherited(input, now);
+        checked.ended_alarms.iter().for_each(|(key, kind)| input.detections.clear(*key, *kind));
         let transfer_leadership = self.must_transfer_leadership(input.sessions, &mut checked, now);
         // Do this before paused keys are removed. A pause keeps leases in place, not the leadership.
         let seek_signers = checked.stuck_keys.iter().any(|stuck| stuck.cause.has_no_process());
@@ -147,23 +142,10 @@ impl Detector {
         Decisions { checked, transfer_leadership, seek_signers }
     }
 
-    /// Ends inherited alarms, if this leader had enough time to find the same problem and did not find it.
-    fn end_inherited<S: ReadState>(&self, input: &TickInput<'_, S>, now: Instant) {
-        let wait = self.settings.longest_wait() * 2;
-        for (key, kind, since) in input.alarms.inherited() {
-            let led = now.saturating_duration_since(since);
-            let is_over =
-                |state: &State| state.key(key).is_none_or(|record| led > time_to_find(record, kind, wait));
-            if input.state.read_state(is_over) {
-                input.alarms.clear(key, kind);
-            }
-        }
-    }
-
     /// Another node is the leader and takes care of the keys.
-    fn stop_checking(&mut self, alarms: &Alarms) {
+    fn stop_checking(&mut self, detections: &Detections) {
         if self.leading_since.take().is_some() {
-            alarms.clear_all();
+            detections.clear_all();
             self.health.stop_leading();
         }
         self.health.attention = Attention::default();
@@ -195,7 +177,7 @@ impl Detector {
             });
             let troubled: BTreeMap<KeyId, Cause> = checked.troubled().collect();
             for key in keys.into_iter().filter(|key| !troubled.contains_key(key)) {
-                input.alarms.clear_own(key, AlarmKind::AutomationPaused);
+                input.detections.clear(key, Kind::AutomationPaused);
             }
             all.add(checked);
             if taken == KEYS_AT_ONCE {
@@ -270,11 +252,11 @@ impl Detector {
             self.blocked_moves.blocks((key, record), paused.clone(), input.identity, (cause, now))
         });
         match &blocked {
-            Some((record, Some(why))) => {
+            Some((_, Some(why))) => {
                 let text = format!("{cause}, and automatic failover is paused ({why})");
-                input.alarms.raise(key, AlarmKind::AutomationPaused, &record.name, text, now);
+                input.detections.set(key, Kind::AutomationPaused, text, now);
             }
-            _ => input.alarms.clear_own(key, AlarmKind::AutomationPaused),
+            _ => input.detections.clear(key, Kind::AutomationPaused),
         }
         if blocked.is_some() {
             self.health.attention.check(key, now + BLOCKED_AGAIN);
@@ -290,30 +272,15 @@ pub(super) async fn give_way(number: usize) {
     }
 }
 
-/// How long a new leader needs to find the alarms of the previous one. If a key is stopped because of an unapproved
-/// signature, that alarm stays. This leader does not check a stopped key again.
-fn time_to_find(record: &KeyRecord, kind: AlarmKind, wait: Duration) -> Duration {
-    let is_stopped = !is_running(record) && !matches!(record.state, KeyState::Retired { .. });
-    if kind == AlarmKind::SignedUnapproved && is_stopped {
-        return Duration::MAX;
-    }
-    // No standby can take an identity lease before it has expired. So until then, no alarm about a missing standby is
-    // raised.
-    let ttl = record.policy.lease_ttl_ms.map_or(Duration::ZERO, |ms| Duration::from_millis(ms.into()));
-    wait.saturating_add(identity::wait(ttl))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failover::testing::{holder, record, report};
+    use crate::failover::testing::{holder, report};
     use crate::sessions::KeyReport;
     use futures::FutureExt as _;
     use interlock_core::cometbft::CometbftClaim;
     use interlock_core::command::AddKey;
-    use interlock_core::{
-        ChainId, ChainIdentity, Claim, ClusterId, KeyName, LogPosition, Policy, PublicKey, Reason,
-    };
+    use interlock_core::{ChainId, ChainIdentity, Claim, ClusterId, KeyName, LogPosition, Policy, PublicKey};
 
     const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -333,7 +300,7 @@ mod tests {
         state.apply(LogPosition { log_index: 1, item: 0 }, &add);
         let (key, alpha, start) = (add.key, holder("alpha", 1), Instant::now());
         let at = |after_ms| start + Duration::from_millis(after_ms);
-        let (sessions, drains, alarms) = (Sessions::default(), Drains::default(), Alarms::default());
+        let (sessions, drains, detections) = (Sessions::default(), Drains::default(), Detections::default());
         let mut detector = Detector::new(Failover::default(), start);
         let hear = |at_ms| sessions.heard(&alpha, 1, &[KeyReport { key, ..report(None) }], at(at_ms));
         let mut moves = |is_leader, at_ms| {
@@ -342,7 +309,7 @@ mod tests {
                 state: &state,
                 drains: &drains,
                 identity: None,
-                alarms: &alarms,
+                detections: &detections,
                 is_leader,
                 hears_majority: true,
                 is_complete: true,
@@ -361,26 +328,5 @@ mod tests {
         assert_eq!(moves(true, 1_000), 0, "it is on its way");
         hear(2_000);
         assert_eq!(moves(true, 2_000), 1, "it was not committed");
-    }
-
-    #[test]
-    fn an_inherited_alarm_stays_until_this_leader_could_have_found_the_same() {
-        let wait = Duration::from_secs(6);
-        let runs = record(None, Some(9));
-        let frozen =
-            KeyRecord { state: KeyState::Frozen { reason: Reason::parse("x").unwrap() }, ..runs.clone() };
-        let retired =
-            KeyRecord { state: KeyState::Retired { reason: Reason::parse("x").unwrap() }, ..runs.clone() };
-        let policy = Policy { lease_ttl_ms: Some(12_000), ..runs.policy };
-        let identity = KeyRecord { policy, ..runs.clone() };
-        for (record, kind, expected) in [
-            (&runs, AlarmKind::SignedUnapproved, wait),
-            (&frozen, AlarmKind::SignedUnapproved, Duration::MAX),
-            (&retired, AlarmKind::SignedUnapproved, wait),
-            (&frozen, AlarmKind::NoCandidate, wait),
-            (&identity, AlarmKind::NoCandidate, wait + Duration::from_secs(15)),
-        ] {
-            assert_eq!(time_to_find(record, kind, wait), expected, "{kind:?} {:?}", record.state);
-        }
     }
 }

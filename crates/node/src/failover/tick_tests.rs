@@ -1,17 +1,18 @@
 //! Whole looks of the failure detector at several keys, one every 100 ms.
 
 use super::Cause;
+use super::Detections;
 use super::drain::Drains;
 use super::testing::{
     CLUSTER, World, acquire, add_key, command, freeze, holder, position, raise_rules, reason, report,
     set_paused,
 };
 use super::tick::{Decisions, Detector, TickInput};
-use super::{Alarm, AlarmKind, Alarms};
 use crate::sessions::KeyReport;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::generic::GenericIntent;
 use interlock_core::{Action, Command, Digest, Epoch, Holder, Intent, KeyId, Policy, State, Verdict};
+use interlock_health::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ struct Node {
     state: State,
     keys: Vec<KeyId>,
     drains: Arc<Drains>,
-    alarms: Alarms,
+    detections: Detections,
     detector: Detector,
     /// The processes that send heartbeats, and what they say about every key.
     talking: BTreeMap<Holder, KeyReport>,
@@ -58,7 +59,7 @@ impl Node {
             state: State::genesis(CLUSTER),
             keys: Vec::new(),
             drains: Arc::default(),
-            alarms: Alarms::default(),
+            detections: Detections::default(),
             talking: BTreeMap::new(),
             now_ms: 0,
             is_leader: true,
@@ -118,7 +119,7 @@ impl Node {
             state: &self.state,
             drains: &self.drains,
             identity: None,
-            alarms: &self.alarms,
+            detections: &self.detections,
             is_leader: self.is_leader,
             hears_majority: self.hears_majority,
             is_complete: self.is_complete,
@@ -141,16 +142,15 @@ impl Node {
         self.keys.iter().position(|known| *known == key).unwrap()
     }
 
-    fn alarms(&self) -> Vec<(usize, AlarmKind)> {
+    fn alarms(&self) -> Vec<(usize, Kind)> {
         let mut all: Vec<_> =
-            self.alarms.list().0.iter().map(|(key, kind, _)| (self.number(*key), *kind)).collect();
+            self.detections.list().iter().map(|(key, kind)| (self.number(*key), *kind)).collect();
         all.sort_unstable();
         all
     }
 
-    fn raise(&self, number: usize, kind: AlarmKind) {
-        let (name, now) = ("val".parse().unwrap(), self.world.at(self.now_ms));
-        self.alarms.raise(self.keys[number], kind, &name, "found".to_owned(), now);
+    fn raise(&self, number: usize, kind: Kind) {
+        self.detections.set(self.keys[number], kind, "found".to_owned(), self.world.at(self.now_ms));
     }
 
     /// Moves the first lease to the other signer. The reason tells whether that was automatic.
@@ -169,11 +169,10 @@ async fn a_pause_of_one_key_keeps_only_its_lease_and_its_alarm_ends_with_the_pro
     node.apply(node.keys[1], set_paused(1, true));
     node.says(alpha(), unfit());
     assert_eq!(node.moves_within(1_000).await, [(0, Cause::Unfit), (2, Cause::Unfit)]);
-    assert_eq!(node.alarms(), [(1, AlarmKind::AutomationPaused)]);
+    assert_eq!(node.alarms(), [(1, Kind::AutomationPaused)]);
     node.ends(&beta());
     node.moves_within(1_000).await;
-    assert_eq!(node.alarms(), [(1, AlarmKind::AutomationPaused)]);
-    assert_eq!(node.alarms.ended(), [], "it is one alarm all the time");
+    assert_eq!(node.alarms(), [(1, Kind::AutomationPaused)]);
     node.says(alpha(), well());
     assert_eq!((node.moves_within(100).await, node.alarms()), (vec![], vec![]));
 }
@@ -185,7 +184,7 @@ async fn all_leases_move_soon_after_a_pause_of_all_keys_has_ended() {
     node.apply(all, set_paused(0, true));
     node.says(alpha(), unfit());
     assert_eq!(node.moves_within(1_000).await, []);
-    assert_eq!(node.alarms(), [(0, AlarmKind::AutomationPaused), (1, AlarmKind::AutomationPaused)]);
+    assert_eq!(node.alarms(), [(0, Kind::AutomationPaused), (1, Kind::AutomationPaused)]);
     node.apply(all, set_paused(1, false));
     assert_eq!(node.moves_within(300).await, [(0, Cause::Unfit), (1, Cause::Unfit)]);
     assert_eq!(node.alarms(), []);
@@ -243,7 +242,7 @@ async fn a_shared_key_without_signers_is_an_alarm_also_during_a_pause() {
     let decided = node.tick().await;
     let causes: Vec<Cause> = decided.checked.stuck_keys.iter().map(|stuck| stuck.cause).collect();
     assert_eq!((causes, decided.seek_signers, node.alarms()), (vec![Cause::NoSigner], true, vec![]));
-    node.raise(0, AlarmKind::NoCandidate);
+    node.raise(0, Kind::NoCandidate);
     node.says(alpha(), well());
     assert_eq!((node.moves_within(100).await, node.alarms()), (vec![], vec![]));
 }
@@ -333,13 +332,13 @@ async fn one_tick_finds_the_problems_of_more_keys_than_one_lock_covers() {
 #[tokio::test]
 async fn a_new_leader_checks_all_keys_and_knows_the_failovers_before_it() {
     let mut node = Node::new(2).await;
-    node.raise(0, AlarmKind::SignerTwice);
+    node.raise(0, Kind::SignerTwice);
     node.hand_over("automatic: heartbeats missed");
     node.hand_over("automatic: heartbeats missed");
     node.is_leader = false;
     node.says(alpha(), unfit());
     assert_eq!(node.moves_within(500).await, []);
-    assert_eq!((node.alarms(), node.alarms.of_leader()), (vec![], None));
+    assert_eq!(node.alarms(), []);
     node.is_leader = true;
     assert_eq!(node.moves_within(100).await, [(1, Cause::Unfit)]);
     assert_eq!(node.moves_within(1_300).await, [], "the third failover waits for two seconds");
@@ -360,25 +359,6 @@ async fn failovers_are_remembered_for_minutes_even_if_a_signer_takes_the_lease_i
 }
 
 #[tokio::test]
-async fn inherited_alarms_end_unless_the_problem_is_found_again_or_the_key_is_stopped() {
-    let mut node = Node::new(3).await;
-    node.apply(node.keys[2], freeze(1));
-    node.is_leader = false;
-    node.tick().await;
-    let all = [(0, AlarmKind::NoCandidate), (1, AlarmKind::NoCandidate), (2, AlarmKind::SignedUnapproved)];
-    let heard = |key, kind| Alarm::of_older_leader((key, kind), None);
-    let removed = heard(KeyId([9; 32]), AlarmKind::NoCandidate);
-    node.alarms.hear([removed].into_iter().chain(all.map(|(at, kind)| heard(node.keys[at], kind))).collect());
-    node.is_leader = true;
-    // Twice the longest wait of the default settings.
-    node.moves_within(6_000).await;
-    assert_eq!(node.alarms(), all);
-    node.raise(1, AlarmKind::NoCandidate);
-    node.moves_within(300).await;
-    assert_eq!(node.alarms(), all[1..]);
-}
-
-#[tokio::test]
 async fn a_second_process_of_any_signer_is_found_and_its_alarm_ends_with_it() {
     for name in ["alpha", "beta"] {
         let (mut node, copy) = (Node::new(1).await, holder(name, 2));
@@ -388,9 +368,9 @@ async fn a_second_process_of_any_signer_is_found_and_its_alarm_ends_with_it() {
         let found = node.tick().await.checked.duplicates;
         let pairs: Vec<[Holder; 2]> = found.into_iter().map(|found| found.processes).collect();
         assert_eq!(pairs, [[holder(name, 1), copy.clone()]]);
-        node.raise(0, AlarmKind::SignerTwice);
+        node.raise(0, Kind::SignerTwice);
         node.moves_within(11_000).await;
-        assert_eq!(node.alarms(), [(0, AlarmKind::SignerTwice)]);
+        assert_eq!(node.alarms(), [(0, Kind::SignerTwice)]);
         node.ends(&copy);
         assert_eq!((node.moves_within(100).await, node.alarms()), (vec![], vec![]));
     }
@@ -412,11 +392,11 @@ async fn the_highest_signature_without_an_approval_is_reported_even_by_a_process
     assert_eq!(reported(&mut node).await, [], "it is being checked");
     node.detector.health.answered(key, node.world.at(node.now_ms));
     assert_eq!(reported(&mut node).await, [(beta(), 7)]);
-    node.raise(0, AlarmKind::SignedUnapproved);
+    node.raise(0, Kind::SignedUnapproved);
     node.apply(key, freeze(1));
     node.detector.health.answered(key, node.world.at(node.now_ms));
     assert_eq!(reported(&mut node).await, []);
-    assert_eq!(node.alarms(), [(0, AlarmKind::SignedUnapproved)], "a freeze does not end the alarm");
+    assert_eq!(node.alarms(), [(0, Kind::SignedUnapproved)], "a freeze does not end the alarm");
 }
 
 #[tokio::test]

@@ -1,19 +1,51 @@
-//! Turns problems into alarms, and the alarms of the leader back into problems for the other nodes.
+//! Gives each look to the incidents, and turns the alarms of the leader back into problems for the other nodes.
 
 use super::{Health, Monitor};
-use crate::failover::{Alarm, AlarmId, AlarmKind, AlarmSet, FoundProblem, alarm_id};
-use interlock_health::{Kind, Problem, Severity, Subject, Viewpoint};
+use crate::failover::alarm_age;
+use crate::wall_clock::unix_ms;
+use interlock_health::incident::{Alarm, AlarmId, Look};
+use interlock_health::{Kind, Problem, Source, Subject, Viewpoint};
+use openraft::async_runtime::WatchReceiver as _;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 impl Monitor {
-    pub(super) fn raise_alarms(&self, health: &Health) {
-        let (alarms, now) = (&self.findings.alarms, Instant::now());
-        let found = select(health.problems.iter().chain(&health.advice), &alarms.known(), now);
-        for alarm in alarms.set_problems(found, now) {
+    pub(super) fn step_incidents(&self, health: &Health, now: Instant) {
+        let look = Look {
+            problems: &[&health.detected[..], &health.problems, &health.advice].concat(),
+            keys: &health.keys,
+            detector_wait: self.settings.longest_wait() * 2,
+            now,
+            unix_ms: unix_ms(),
+        };
+        for alarm in self.findings.alarms.step(&look) {
             let about = alarm.key_name().unwrap_or_else(|| alarm.subject.to_string());
             tracing::warn!(%about, "problem: {}", alarm.text);
         }
+    }
+
+    /// The addresses of the guard nodes, and of the signers that have connected to this one.
+    pub(super) fn hosts(&self) -> BTreeMap<Subject, String> {
+        let members = self.cluster.raft.metrics().borrow_watched().membership_config.clone();
+        let nodes =
+            members.membership().nodes().map(|(id, node)| (Subject::Node(*id), node.peer_address.clone()));
+        let signers = self.admission.signer_hosts.lock();
+        nodes
+            .chain(signers.iter().map(|(name, host)| (Subject::Signer(name.clone()), host.to_string())))
+            .collect()
+    }
+
+    /// Marks the problems of the signers that have announced work.
+    pub(super) fn explain_announced(&self, problems: &mut [Problem]) {
+        let Some(now_ms) = unix_ms() else { return };
+        self.cluster.state.read(|applied| {
+            let announcements = applied.state.book().announcements();
+            for problem in problems {
+                if matches!(&problem.subject, Subject::Signer(name) if announcements.covers_signer(name, now_ms)) {
+                    problem.announce();
+                }
+            }
+        });
     }
 
     /// What the leader has found, if this node follows one.
@@ -21,13 +53,13 @@ impl Monitor {
         if viewpoint != Viewpoint::Follower {
             return Vec::new();
         }
-        let known = self.findings.alarms.known();
-        let id_of = |id: AlarmId| Some((Kind::from_label(id.1.label())?, known.get(&id)?.subject.clone()));
+        let known = &self.findings.alarms.known().alarms;
+        let id_of = |id: AlarmId| Some((id.1, known.get(&id)?.subject.clone()));
         let problem = |(id, alarm): (&AlarmId, &Alarm)| {
-            let problem = Problem::new(alarm.severity, id_of(*id)?.0, &alarm.subject, &alarm.text);
-            Some(Problem { lasted: alarm.age(), cause: alarm.cause.and_then(id_of), ..problem })
+            let problem = Problem::new(alarm.severity, id.1, &alarm.subject, &alarm.text);
+            Problem { lasted: alarm_age(alarm), cause: alarm.cause.and_then(id_of), ..problem }
         };
-        known.iter().filter_map(problem).collect()
+        known.iter().filter(|(id, _)| id.1.source() != Source::Detector).map(problem).collect()
     }
 
     /// Without a leader, the node with the lowest ID among those that reach each other sends the alarm. It remembers
@@ -39,7 +71,7 @@ impl Monitor {
         let has_keys = self.cluster.state.read(|applied| applied.state.keys().len() > 0);
         let is_due = missing.is_some_and(Problem::is_due) && has_keys && first.is_some_and(|it| it.id == own);
 
-        let is_open = !self.findings.leaderless.lock().is_empty();
+        let is_open = !self.findings.leaderless.lock().alarms.is_empty();
         if is_open && missing.is_none() || !is_open && is_due {
             self.set_leaderless(is_due);
             self.disk.mark_leaderless(is_due);
@@ -49,9 +81,9 @@ impl Monitor {
     pub(crate) fn set_leaderless(&self, is_open: bool) {
         let text = "it reaches no leader: if the other guard nodes have none either, no key signs".to_owned();
         let subject = Subject::Node(self.cluster.local.node_id);
-        let alarm =
-            (alarm_id(&(Kind::NoLeader, subject.clone())), Alarm::critical(subject, text, Instant::now()));
-        *self.findings.leaderless.lock() = is_open.then_some(alarm).into_iter().collect();
+        let alarm = Alarm::of(&Problem::of(Kind::NoLeader, &subject, text), unix_ms());
+        self.findings.leaderless.lock().alarms =
+            is_open.then_some(((subject.id(), Kind::NoLeader), alarm)).into_iter().collect();
     }
 }
 
@@ -68,33 +100,4 @@ pub(crate) fn merge<'a>(own: &mut Vec<Problem>, of_leader: impl Iterator<Item = 
     }
     own.extend(more.into_values().cloned());
     own.sort();
-}
-
-/// An effect waits for the message of its cause, unless it is more serious.
-pub(crate) fn select<'a>(
-    problems: impl IntoIterator<Item = &'a Problem>,
-    open: &AlarmSet,
-    now: Instant,
-) -> BTreeMap<AlarmId, FoundProblem> {
-    let mut worst: BTreeMap<AlarmId, &Problem> = BTreeMap::new();
-    // The failure detector has an alarm of the same name.
-    for problem in problems
-        .into_iter()
-        .filter(|it| it.kind != Kind::SignedUnapproved && it.severity != Severity::Unknown)
-    {
-        worst.entry(alarm_id(&problem.id())).or_insert(problem);
-    }
-
-    let found = |(&id, problem): (&AlarmId, &&Problem)| {
-        let mut alarm = Alarm::of(problem, now);
-        let cause = alarm.cause.and_then(|cause| worst.get(&cause));
-        let waits = cause.is_some_and(|cause| cause.severity <= problem.severity && !cause.is_due());
-        let mut of_detector =
-            [AlarmKind::NoCandidate, AlarmKind::AutomationPaused].map(|kind| (id.0, kind)).into_iter();
-        if problem.kind == Kind::NoStandby || (Kind::NoHolder..=Kind::MissingBlocks).contains(&problem.kind) {
-            alarm.cause = of_detector.find(|id| open.contains_key(id)).or(alarm.cause);
-        }
-        (id, FoundProblem { alarm, is_due: problem.is_due() && !waits })
-    };
-    worst.iter().map(found).collect()
 }

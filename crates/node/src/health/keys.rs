@@ -3,31 +3,63 @@
 use super::Monitor;
 use super::alarms::merge;
 use super::witnessed::chain_facts;
-use crate::failover::AlarmKind;
-use crate::failover::View;
+use crate::failover::{View, is_running};
 use crate::sessions::{Session, of_signer};
-use interlock_core::{Holder, KeyId, Position, Protocol, SignerId};
+use crate::wall_clock::unix_ms;
+use interlock_core::announcement::Announcements;
+use interlock_core::{Holder, KeyId, KeyRecord, Position, Protocol, SignerId};
+use interlock_health::incident::Open;
 use interlock_health::{
-    KeyFacts, KeyHealth, KeyHistory, Link, Problem, Signature, SignerFacts, Subject, Viewpoint,
+    KeyFacts, KeyHealth, KeyHistory, Kind, Link, Problem, Severity, Signature, SignerFacts, Source, Subject,
+    Viewpoint,
 };
 use interlock_planner::lease::Facts;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The data that is common to all keys of one look.
 pub(crate) struct KeyLook<'a> {
     monitor: &'a Monitor,
     viewpoint: Viewpoint,
-    silent_keys: BTreeSet<KeyId>,
-    unapproved: BTreeMap<KeyId, String>,
+    open: Arc<Open>,
+    announcements: Announcements,
+    now_ms: u64,
     of_leader: BTreeMap<KeyId, Vec<Problem>>,
 }
 
 impl<'a> KeyLook<'a> {
     pub(crate) fn new(monitor: &'a Monitor, viewpoint: Viewpoint) -> Self {
-        let alarms = &monitor.findings.alarms;
-        let (silent_keys, unapproved) = (alarms.silent_keys(), alarms.texts(AlarmKind::SignedUnapproved));
-        Self { monitor, viewpoint, silent_keys, unapproved, of_leader: BTreeMap::new() }
+        let announcements =
+            monitor.cluster.state.read(|applied| applied.state.book().announcements().clone());
+        let open = monitor.findings.alarms.known();
+        // Without a clock, no announcement is in force.
+        let now_ms = unix_ms().unwrap_or(u64::MAX);
+        Self { monitor, viewpoint, open, announcements, now_ms, of_leader: BTreeMap::new() }
+    }
+
+    /// The problems that only the failure detector finds.
+    pub(super) fn detected(&self, facts: &KeyFacts<'_>) -> Vec<Problem> {
+        let key = Subject::Key(facts.record.name.clone(), facts.key);
+        let mut problems = self.monitor.findings.detections.problems(&key, Instant::now());
+        problems.retain(|problem| problem.kind.source() == Source::Detector);
+        if facts.is_announced {
+            problems.iter_mut().for_each(Problem::announce);
+        }
+        problems
+    }
+
+    /// The failure detector does not check a frozen key. So the alarm of an earlier leader holds until it is unfrozen.
+    fn unapproved(&self, key: KeyId, record: &KeyRecord) -> Option<String> {
+        let detected = self.monitor.findings.detections.text(key, Kind::SignedUnapproved);
+        if detected.is_some() || is_running(record) {
+            return detected;
+        }
+        Some(self.open.alarms.get(&(key, Kind::SignedUnapproved))?.text.clone())
+    }
+
+    fn with_announcement<'b>(&self, signer: SignerFacts<'b>) -> SignerFacts<'b> {
+        SignerFacts { is_announced: self.announcements.covers_signer(signer.name, self.now_ms), ..signer }
     }
 
     /// For the status page, which shows the same on each node.
@@ -74,10 +106,15 @@ impl<'a> KeyLook<'a> {
                         |name: &&SignerId| record.holder.as_ref().is_none_or(|it| it.signer != **name);
                     let lease = view.facts(key, record);
                     others.clear();
-                    others.extend(
-                        record.signers.iter().filter(is_other).map(|name| other(&view, &lease, name)),
-                    );
-                    let facts = KeyFacts { others: &others, ..self.facts(&view, &lease, rules) };
+                    for name in record.signers.iter().filter(is_other) {
+                        others.push(self.with_announcement(other(&view, &lease, name)));
+                    }
+                    let unapproved = self.unapproved(key, record);
+                    let facts = KeyFacts {
+                        others: &others,
+                        unapproved: unapproved.as_deref(),
+                        ..self.facts(&view, &lease, rules)
+                    };
                     let history = histories.entry(key).or_insert_with(|| {
                         let is_added = knew_all_keys && record.chain.protocol() == Protocol::Cometbft;
                         if is_added { KeyHistory::of_added_key(now) } else { KeyHistory::default() }
@@ -103,6 +140,7 @@ impl<'a> KeyLook<'a> {
     fn facts<'b>(&'b self, view: &View<'b>, lease: &Facts<'b>, rules: u32) -> KeyFacts<'b> {
         let Facts { key, record, .. } = *lease;
         let holder = record.holder.as_ref();
+        let alarm = |kind| Some(self.open.alarms.get(&(key, kind))?.severity);
         let mut facts = KeyFacts {
             key,
             record,
@@ -112,7 +150,7 @@ impl<'a> KeyLook<'a> {
             is_all_paused: view.is_all_paused,
             holder: holder.map(|holder| SignerFacts {
                 is_ready: lease.ready_process(&holder.signer).is_some(),
-                ..signer(view, key, &holder.signer, view.sessions.get(holder))
+                ..self.with_announcement(signer(view, key, &holder.signer, view.sessions.get(holder)))
             }),
             others: &[],
             reports_signatures: false,
@@ -120,8 +158,10 @@ impl<'a> KeyLook<'a> {
             chain_height: None,
             chain: None,
             denials: None,
-            unapproved: self.unapproved.get(&key).map(String::as_str),
-            has_silence_alarm: self.silent_keys.contains(&key),
+            unapproved: None,
+            has_silence_alarm: alarm(Kind::Silent).or(alarm(Kind::NotVoting)).is_some(),
+            has_left_set_alarm: alarm(Kind::NotInSet) == Some(Severity::Critical),
+            is_announced: self.announcements.covers_key(key, &record.signers, self.now_ms),
         };
         // Signers of shared keys report no positions. Processes that have ended still know what they signed.
         let signers = record.signers.iter().filter(|_| !record.policy.shared);
@@ -192,6 +232,7 @@ fn signer<'a>(
         name,
         link,
         is_ready: false,
+        is_announced: false,
         is_in_maintenance: view.in_maintenance.contains(name),
         release: session.and_then(Session::release),
         disk_failed: session.is_some_and(|session| session.report.disk_failed),

@@ -28,8 +28,8 @@ use crate::wall_clock::unix_ms;
 use interlock_core::KeyId;
 use interlock_health::{
     Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
-    Problem, SpaceTrend, Subject, Viewpoint, assess_cluster, assess_node, assess_rules, assess_signer,
-    assess_upkeep, link_causes, urgency,
+    Problem, Source, SpaceTrend, Subject, Viewpoint, assess_cluster, assess_node, assess_rules,
+    assess_signer, assess_upkeep, link_causes, urgency,
 };
 use interlock_host::Mutex;
 use interlock_store::RevocationFile;
@@ -97,6 +97,8 @@ pub(crate) struct Health {
     /// The most serious one first.
     pub(crate) problems: Vec<Problem>,
     pub(crate) advice: Vec<Problem>,
+    /// What the failure detector has found. It is shown only as alarms.
+    detected: Vec<Problem>,
     pub(crate) keys: Assessment,
     pub(crate) members: Vec<MemberFacts>,
     pub(crate) failures_survivable: Option<usize>,
@@ -182,17 +184,20 @@ impl Monitor {
                 .unwrap_or_default(),
         );
         others.extend(self.findings.slow_parts.lock().problems(now));
+        self.explain_announced(&mut others);
         let mut found = keys.problems(others, &mut looks.first_seen, now);
         link_causes(&mut found, &sites);
         let is_lasting =
             |it: &&Problem| it.lasted >= Some(SHARED_AFTER) && own.iter().any(|own| own.id() == it.id());
         *self.memory.own_problems.lock() = found.iter().filter(is_lasting).cloned().collect();
+        let detected = found.extract_if(.., |it| it.kind.source() == Source::Detector).collect();
         let (advice, problems) = found.into_iter().partition(Problem::is_advice);
         let health = Arc::new(Health {
             viewpoint,
             leader: node.leader,
             problems,
             advice,
+            detected,
             keys,
             members: cluster.members,
             failures_survivable: of_cluster.failures_survivable,
@@ -225,12 +230,16 @@ impl Monitor {
     /// Also returns whether there are any keys.
     async fn assess_keys(&self, viewpoint: Viewpoint) -> (Assessment, bool) {
         let look = KeyLook::new(self, viewpoint);
-        let (mut assessment, mut after, mut count) = (Assessment::default(), None, 0);
+        let mut assessment = Assessment::new(self.findings.alarms.own(), self.hosts());
+        let (mut after, mut count) = (None, 0);
         loop {
             let some: Vec<KeyId> = self.cluster.state.read(|applied| {
                 applied.state.keys_after(after).take(KEYS_AT_ONCE).map(|(key, _)| key).collect()
             });
-            look.check(&some, |facts, health| assessment.add_key(&facts.record.name, health));
+            look.check(&some, |facts, mut health| {
+                health.problems.extend(look.detected(facts));
+                assessment.add_key(facts, health);
+            });
             count += some.len();
             if some.len() < KEYS_AT_ONCE {
                 look.forget_removed(count);
@@ -252,7 +261,7 @@ impl Monitor {
                 (health, pause) = self.look_now(&mut *self.memory.looks.lock().await).await;
                 // Without a quorum, a problem may disappear although it has not ended.
                 if health.viewpoint == Viewpoint::Leader {
-                    self.raise_alarms(&health);
+                    self.step_incidents(&health, Instant::now());
                 }
                 self.report_missing_leader(&health);
             }

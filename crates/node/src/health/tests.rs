@@ -60,8 +60,8 @@ async fn a_key_that_stops_signing_becomes_an_alarm_although_all_are_connected() 
         }
         assert_eq!(problems_at(&node, key, at(height * 3)), []);
     }
-    let alarms = alarms::select(&problems_at(&node, key, at(18 + 21)), &BTreeMap::new(), Instant::now());
-    assert!(alarms.len() == 1 && alarms[&(key, crate::failover::AlarmKind::Problem(Kind::Silent))].is_due);
+    let problems = problems_at(&node, key, at(18 + 21));
+    assert!(matches!(&problems[..], [only] if only.kind == Kind::Silent && only.is_due()), "{problems:?}");
 }
 
 #[tokio::test]
@@ -122,9 +122,7 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
     assert_eq!(kinds(&health.advice), [Kind::OldRules, Kind::ForkUnprepared]);
     assert!(kinds(&health.problems).contains(&Kind::ForkEpochDiffers));
     assert!(!health.problems.iter().any(Problem::is_advice));
-
-    let sent = alarms::select(&health.advice, &BTreeMap::new(), Instant::now());
-    assert!(sent.values().any(|it| it.alarm.text == "set it"));
+    assert!(health.advice.iter().any(|it| it.text == "set it"));
 }
 
 /// Bug: with an open window, a program that waits for the lease never counted as a ready standby.
@@ -196,4 +194,19 @@ async fn blocks_from_before_a_key_was_added_page_no_one() {
         let missing = problems.iter().find(|problem| problem.kind == Kind::MissingBlocks);
         assert_eq!(missing.map(|problem| problem.is_expected), Some(is_new), "{problems:?}");
     }
+}
+
+#[tokio::test]
+async fn the_next_leader_keeps_the_alarm_of_an_unapproved_signature_until_the_key_is_unfrozen() {
+    use crate::failover::testing::{freeze, reason};
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    node.findings.alarms.find(&[(key, "key-0", Kind::SignedUnapproved, "it signed")]);
+    let has_it =
+        || problems_at(&node, key, Instant::now()).iter().any(|it| it.kind == Kind::SignedUnapproved);
+
+    node.apply(key, freeze(1)).await;
+    assert!(has_it());
+    node.apply(key, Action::Unfreeze { expected_version: 2, reason: reason("checked") }).await;
+    assert!(!has_it());
 }

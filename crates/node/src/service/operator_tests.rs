@@ -310,17 +310,14 @@ async fn the_status_counts_all_keys_of_a_signer_whose_session_has_ended() {
 
 #[tokio::test]
 async fn a_reader_of_one_key_gets_only_its_events_and_alarms_also_those_that_ended() {
-    use crate::failover::AlarmKind;
     use futures::TryStreamExt as _;
+    use interlock_health::Kind;
     use v1::EventKind::{Alarm, AlarmOver, Change};
     let node = LoneNode::with_rules(7).await;
     let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.findings.alarms);
-    for key in &keys {
-        for kind in [AlarmKind::NoCandidate, AlarmKind::SignerTwice] {
-            alarms.raise(*key, kind, &node.record(*key).name, kind.label().to_owned(), Instant::now());
-        }
-        alarms.clear(*key, AlarmKind::NoCandidate);
-    }
+    let found = |kind: Kind| [(keys[0], "key-0", kind, kind.label()), (keys[1], "key-1", kind, kind.label())];
+    alarms.find(&[found(Kind::NoCandidate), found(Kind::SignerTwice)].concat());
+    alarms.find(&found(Kind::SignerTwice));
     let is_written = || node.audit.summary().last.is_some_and(|last| last.log_index == node.applied_index());
     crate::test_nodes::eventually("the audit trail", async || is_written().then_some(())).await;
     for (since_log_index, expected) in

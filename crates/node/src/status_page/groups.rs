@@ -117,16 +117,7 @@ pub(super) mod tests {
     use interlock_health::{Problem, Subject};
 
     pub(in crate::status_page) fn with(severity: Severity, kind: Kind) -> KeyHealth {
-        let problem = Problem {
-            cause: None,
-            keys: Vec::new(),
-            severity,
-            kind,
-            subject: Subject::Cluster,
-            text: String::new(),
-            lasted: None,
-            is_expected: false,
-        };
+        let problem = Problem::new(severity, kind, &Subject::Cluster, "");
         KeyHealth { problems: vec![problem], ..KeyHealth::default() }
     }
 

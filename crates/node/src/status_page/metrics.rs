@@ -11,7 +11,8 @@ use crate::membership::reachable;
 use crate::metrics::Metrics;
 use crate::service::{Shared, announcements_to_wire};
 use crate::tls;
-use interlock_health::{Kind as ProblemKind, Subject, Viewpoint};
+use interlock_health::incident::Open;
+use interlock_health::{Kind as ProblemKind, Problem, Source, Subject, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page, show_process};
 use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
@@ -46,6 +47,7 @@ impl Scraped {
         self.failover(&mut page);
         keys.show(&mut page);
         show_health(&mut page, &health, self.shared.local.node_id);
+        show_incidents(&mut page, &self.shared.findings.alarms.known());
         self.certificates(&mut page);
         self.admission_control(&mut page);
         self.webhook(&mut page);
@@ -277,27 +279,57 @@ fn show_health(page: &mut Page, health: &Health, own: u64) {
     let help = "Keys with a problem, by problem, as this node sees them.";
     page.family("interlock_keys_in_trouble", Kind::Gauge, help);
     let only_leader = [ProblemKind::HolderNotHeard, ProblemKind::NoSigner, ProblemKind::NoStandby];
-    let of_keys =
-        ProblemKind::ALL.iter().filter(|kind| kind.is_about_key() && **kind != ProblemKind::FutureWatermark);
-    for kind in of_keys.filter(|kind| leads || !only_leader.contains(kind)) {
+    let is_shown = |kind: &&ProblemKind| {
+        let is_problem = kind.is_about_key() && !matches!(kind.source(), Source::Command | Source::Detector);
+        is_problem && (leads || !only_leader.contains(kind))
+    };
+    for kind in ProblemKind::ALL.iter().filter(is_shown) {
         page.sample(&[("trouble", kind.label())], health.keys.count(*kind));
     }
+    page.family(
+        "interlock_keys_announced",
+        Kind::Gauge,
+        "Of the keys in trouble, those with announced work.",
+    );
+    for kind in ProblemKind::ALL.iter().filter(is_shown) {
+        page.sample(&[("trouble", kind.label())], health.keys.count_announced(*kind));
+    }
+
+    let is_own = |problem: &&Problem| leads || problem.subject == Subject::Node(own);
     let help = "A present problem, as `interlock status` shows it; always 1.";
     page.family("interlock_problem", Kind::Gauge, help);
-    let shown = health.problems.iter().filter(|problem| leads || problem.subject == Subject::Node(own));
-    let series: BTreeSet<_> =
-        shown.map(|problem| (problem.kind, problem.severity, &problem.subject)).collect();
-    for (kind, severity, subject) in series {
-        // A label with a number would start a new alert whenever the number changes.
-        let about = match subject {
-            Subject::MoreKeys(_) => "more keys".to_owned(),
-            _ => subject.to_string(),
-        };
+    show_problems(page, health.problems.iter().filter(is_own));
+    page.family(
+        "interlock_problem_announced",
+        Kind::Gauge,
+        "A problem that announced work explains; always 1.",
+    );
+    show_problems(page, health.problems.iter().filter(|problem| leads && problem.is_announced));
+    page.family("interlock_advice", Kind::Gauge, "Present advice, as `interlock status` shows it; always 1.");
+    show_problems(page, health.advice.iter().filter(is_own));
+
+    let help = "How many more voters may fail; only on the leader.";
+    page.family("interlock_failures_survivable", Kind::Gauge, help);
+    health.failures_survivable.into_iter().filter(|_| leads).for_each(|count| page.sample(&[], count));
+}
+
+fn show_problems<'a>(page: &mut Page, problems: impl Iterator<Item = &'a Problem>) {
+    // A label with a number would start a new alert whenever the number changes.
+    let series: BTreeSet<_> = problems.map(|it| (it.kind, it.severity, it.subject.stable_name())).collect();
+    for (kind, severity, about) in series {
         let labels =
             [("kind", kind.label()), ("severity", severity.name()), ("about", &about), ("page", kind.page())];
         page.sample(&labels, 1);
     }
-    let help = "How many more voters may fail; only on the leader.";
-    page.family("interlock_failures_survivable", Kind::Gauge, help);
-    health.failures_survivable.into_iter().filter(|_| leads).for_each(|count| page.sample(&[], count));
+}
+
+/// Each node shows them, so that an election ends no alert.
+fn show_incidents(page: &mut Page, open: &Open) {
+    page.family("interlock_incident", Kind::Gauge, "An open incident, as far as this node knows; always 1.");
+    for ((subject, kind), severity) in open.incidents() {
+        page.sample(
+            &[("kind", kind.label()), ("severity", severity.name()), ("about", &subject.stable_name())],
+            1,
+        );
+    }
 }

@@ -4,6 +4,7 @@
 use super::StatusPage;
 use super::keys::{Filter, scan};
 use super::metrics::Scraped;
+use crate::failover::alarm_age;
 use crate::health::Health;
 use crate::health::alarms::merge;
 use crate::membership::behind;
@@ -166,12 +167,12 @@ fn alarms(shared: &Shared, health: &Health, team: Option<&Team>) -> (Option<Vec<
     if health.viewpoint == Viewpoint::Detached {
         return (None, 0);
     }
-    let mut alarms = shared.findings.alarms.known();
-    alarms.retain(|(_, kind), _| kind.is_listed());
+    let mut alarms = shared.findings.alarms.known().alarms.clone();
+    alarms.retain(|(_, kind), alarm| alarm.needs_operator(*kind) && alarm.subject.key_name().is_some());
     alarms.retain(|_, alarm| team.is_none_or(|team| team.sees(&alarm.subject)));
     let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + shared.findings.alarms.list().1;
     let listed = alarms.values().take(ALARMS_LISTED).map(|alarm| {
-        json!({ "key": alarm.key_name().unwrap_or_default(), "text": alarm.text, "for_ms": millis(alarm.age().unwrap_or_default()) })
+        json!({ "key": alarm.key_name().unwrap_or_default(), "text": alarm.text, "for_ms": millis(alarm_age(alarm).unwrap_or_default()) })
     });
     (Some(listed.collect()), more)
 }

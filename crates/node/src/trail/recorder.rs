@@ -1,7 +1,6 @@
 //! Keeps the log equal to what the leader knows: alarms, blocks, standings, certificates and revocations. It compares
 //! the two, so a failed entry needs no retry of its own.
 
-use crate::failover::AlarmKind;
 use crate::health::Monitor;
 use crate::proposer::{ProposeError, Proposer};
 use interlock_core::Reason;
@@ -69,7 +68,7 @@ impl Recorder {
         findings.alarms.take_over(self.logged_alarms(), Instant::now());
 
         // No witness reports a copy again that has stopped. An operator must still answer it.
-        for (key, text) in findings.alarms.texts(AlarmKind::Problem(Kind::ForeignSignature)) {
+        for (key, text) in findings.alarms.texts(Kind::ForeignSignature) {
             if let Some(record) = cluster.state.read(|applied| applied.state.key(key).cloned()) {
                 memory.witnesses.lock().entry(key).or_default().add_finding(
                     &record,

@@ -44,6 +44,7 @@ impl Halts {
         let now = Halt::of(state, key);
         let name = || state.key(key).map(|record| record.name.to_string());
         let (name, before) = self.0.remove(&key).unwrap_or_else(|| (name(), Halt::default()));
+        let retired = state.key(key).is_some_and(|record| matches!(record.state, KeyState::Retired { .. }));
         let both = [
             (before.frozen, &now.frozen, "key_frozen", "key_unfrozen"),
             (before.paused, &now.paused, "automation_paused", "automation_resumed"),
@@ -62,7 +63,7 @@ impl Halts {
                 alarm: None,
                 key: name.clone(),
                 text,
-                at_ms: None,
+                retired,
                 ..Message::default()
             }
         });

@@ -75,9 +75,27 @@ pub(super) struct Message {
     /// The receiver has got its start before.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) repeat: bool,
+    /// The chain, the hosts, what still works, and what Interlock has done.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) context: Option<String>,
+    /// A command, or a file of the manual.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) help: Option<String>,
+    /// It ends because the key was retired.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) retired: bool,
+    /// It ends because a worse incident takes its place.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) replaced: bool,
 }
 
 impl Message {
+    /// For people: what follows the text.
+    pub(super) fn guidance(&self) -> String {
+        let context = self.context.iter().map(|context| format!(". Now: {context}"));
+        context.chain(self.help.iter().map(|help| format!(". Help: {help}"))).collect()
+    }
+
     /// The start and the end of something have the same topic.
     pub(super) fn topic(&self) -> &'static str {
         match (self.kind, self.alarm) {

@@ -19,17 +19,17 @@ mod unsent;
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
 use crate::config::Webhook;
-use crate::failover::{AlarmSet, Findings};
+use crate::failover::Findings;
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
 use crate::wall_clock::unix_ms;
 use halts::Halts;
 use interlock_core::{AuditChain, KeyId, Verdict};
 use interlock_health::Severity;
+use interlock_health::incident::{Change, Notice, Notifier, Style};
 use interlock_store::{Applied, AppliedEntry};
 use link::Link;
 use message::{Message, Post};
-use news::Notifier;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
@@ -77,8 +77,6 @@ struct AlarmPoster {
     /// For the leadership after this number of step-downs.
     notifier: Option<(u64, Notifier)>,
     leaderless: Notifier,
-    /// The alarms of the last look.
-    open: AlarmSet,
     /// See [`Post::ticket`].
     ticket: Arc<()>,
     halts: Halts,
@@ -99,7 +97,8 @@ impl AlarmPoster {
         settings: &Webhook,
         messages_max: usize,
     ) -> Self {
-        let leaderless = Notifier::new(settings, &findings.leaderless.lock(), Instant::now());
+        let leaderless = settings
+            .as_audience(|audience| Notifier::new(&findings.leaderless.lock(), audience, Instant::now()));
         Self {
             receiver: findings.alarms.add_receiver(),
             cluster,
@@ -109,7 +108,6 @@ impl AlarmPoster {
             settings: settings.clone(),
             notifier: None,
             leaderless,
-            open: AlarmSet::new(),
             ticket: Arc::default(),
             halts: Halts::default(),
             chain: None,
@@ -157,7 +155,12 @@ impl AlarmPoster {
             .state
             .read(|applied| keys.iter().flat_map(|key| halts.look(&applied.state, *key, text)).collect());
         news.retain(|message| {
-            let severity = if message.topic() == "frozen" { Severity::Critical } else { Severity::Warning };
+            let severity = match message.topic() {
+                // A pager gets the incident of a frozen key instead.
+                "frozen" if self.settings.style() == Style::Pager => return false,
+                "frozen" => Severity::Critical,
+                _ => Severity::Warning,
+            };
             self.settings.wants(severity, message.key.as_deref())
         });
         self.add_messages(news);
@@ -188,8 +191,9 @@ impl AlarmPoster {
     async fn look(&mut self) {
         let now = Instant::now();
         if self.posts.capacity() > 0 {
-            let messages = self.leaderless.tick(&self.findings.leaderless.lock(), now);
-            self.send(Post { messages, ..self.new_post() });
+            let open = self.findings.leaderless.lock().clone();
+            let news = self.settings.as_audience(|audience| self.leaderless.tick(&open, audience, now));
+            self.send(Post { messages: self.messages(news), ..self.new_post() });
         }
         if !self.cluster.raft.is_leader() {
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
@@ -210,28 +214,31 @@ impl AlarmPoster {
         let alarms = &self.findings.alarms;
         let step_downs = alarms.step_downs();
         if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {
-            self.notifier = alarms
-                .delivered_before()
-                .map(|before| (step_downs, Notifier::new(&self.settings, &before, now)));
+            let notifier =
+                self.settings.as_audience(|audience| alarms.with_incidents(|it| it.notifier(audience, now)));
+            self.notifier = notifier.map(|notifier| (step_downs, notifier));
         }
-        let Some((_, notifier)) = &mut self.notifier else { return Vec::new() };
 
         // Only the log starts and ends an alarm, because the next leader knows nothing else. A leader that is cut off
         // finds all signers silent, and no one would end those alarms. It reports only that it has no majority.
-        let known = alarms.known();
-        self.cluster.state.read(|applied| {
-            let Some(trail) = applied.state.trail() else { return self.open = known };
-            self.open.extend(known);
-            self.open.retain(|(key, kind), _| {
-                trail.alarms.get(&(*key, kind.label().to_owned())).is_some_and(|record| record.is_open)
-            });
-        });
+        let has_trail = self.cluster.state.read(|applied| applied.state.trail().is_some());
+        let open = alarms.with_incidents(|it| Arc::clone(if has_trail { it.logged() } else { it.open() }));
+        let (Some((_, notifier)), Some(open)) = (&mut self.notifier, open) else { return Vec::new() };
 
-        let messages = notifier.tick(&self.open, now);
-        if messages.is_empty() && self.unsent.is_empty() && Arc::strong_count(&self.ticket) == 1 {
-            alarms.set_delivered(self.receiver, self.open.keys().copied().collect());
+        let news = self.settings.as_audience(|audience| notifier.tick(&open, audience, now));
+        if news.is_empty() && self.unsent.is_empty() && Arc::strong_count(&self.ticket) == 1 {
+            alarms.with_incidents(|incidents| incidents.set_delivered(self.receiver, &open));
         }
-        messages
+        self.messages(news)
+    }
+
+    fn messages(&self, news: Vec<(Change, Notice)>) -> Vec<Message> {
+        let style = self.settings.style();
+        self.cluster.state.read(|applied| {
+            news.into_iter()
+                .map(|(change, notice)| news::message(change, notice, style, &applied.state))
+                .collect()
+        })
     }
 
     fn new_post(&self) -> Post {
@@ -256,7 +263,5 @@ impl AlarmPoster {
 
 #[cfg(test)]
 mod order_tests;
-#[cfg(test)]
-mod pager_tests;
 #[cfg(test)]
 mod poster_tests;

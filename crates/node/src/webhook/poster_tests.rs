@@ -1,11 +1,12 @@
 //! The posts that a node makes of its applied entries and alarms.
 
 use super::*;
-use crate::failover::AlarmKind;
+use crate::config::Receiver;
 use crate::failover::testing::{CLUSTER, command, freeze, reason, set_paused};
 use crate::test_services::LoneNode;
 use interlock_core::events::Note;
 use interlock_core::{Action, Policy};
+use interlock_health::Kind;
 use std::collections::BTreeSet;
 
 fn poster(node: &LoneNode) -> (AlarmPoster, mpsc::Receiver<Post>) {
@@ -39,15 +40,22 @@ fn unfreeze(expected_version: u64) -> Action {
 
 async fn raise(node: &LoneNode, key: KeyId) {
     raise_unlogged(node, key);
-    let records = node.findings.alarms.unlogged(&[]).into_iter();
-    node.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
+    record(node).await;
+}
+
+/// Two rounds of the recorder: one writes to the log, and one sees that.
+async fn record(node: &LoneNode) {
+    for _ in 0..2 {
+        let logged: Vec<_> = node
+            .state
+            .read(|it| it.state.trail().iter().flat_map(|it| it.alarms.values().cloned()).collect());
+        let records = node.findings.alarms.unlogged(&logged).into_iter();
+        node.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
+    }
 }
 
 fn raise_unlogged(node: &LoneNode, key: KeyId) {
-    let name = node.record(key).name;
-    node.findings.alarms.inherit(|_| None, Instant::now());
-    node.findings.alarms.take_over(None, Instant::now());
-    node.findings.alarms.raise(key, AlarmKind::NoCandidate, &name, "no standby".to_owned(), Instant::now());
+    node.findings.alarms.find(&[(key, node.record(key).name.as_str(), Kind::NoCandidate, "no standby")]);
 }
 
 #[tokio::test]
@@ -155,7 +163,7 @@ async fn an_alarm_that_began_again_is_told_by_a_node_that_leads_again() {
         raise(&node, key).await;
         poster.look().await;
         assert_eq!(told(&mut waiting), ["alarm key-0"]);
-        node.findings.alarms.clear_all();
+        node.findings.alarms.follow();
         poster.cluster = Arc::clone(&follower.cluster);
         poster.look().await;
     }
@@ -202,10 +210,29 @@ async fn only_the_log_starts_and_ends_an_alarm() {
     raise(&node, key).await;
     assert_eq!(look().await, ["alarm key-0"]);
 
-    let alarms = &node.findings.alarms;
-    let logged = alarms.unlogged(&[]);
-    alarms.clear(key, AlarmKind::NoCandidate);
+    node.findings.alarms.find(&[]);
     assert_eq!(look().await, [""; 0]);
-    node.proposer.note(vec![Note::Alarm(Box::new(alarms.unlogged(&logged).remove(0)))]).await.unwrap();
+    record(&node).await;
     assert_eq!(look().await, ["alarm_over key-0"]);
+}
+
+/// Bug: a chat read "Key unfrozen" and "Alarm over", although the key would never sign again.
+#[tokio::test]
+async fn each_end_says_that_its_key_is_retired() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    let (mut poster, mut waiting) = poster(&node);
+    let mut chat = async || {
+        poster.look_at_all().await;
+        poster.look().await;
+        String::from_utf8(Receiver::Slack.bodies(&waiting.try_recv().unwrap()).remove(0)).unwrap()
+    };
+    raise(&node, key).await;
+    node.apply(key, freeze(1)).await;
+    assert!(chat().await.contains("Alarm: key-0: no standby. Help: interlock explain InterlockAlarm"));
+
+    node.apply(key, Action::Retire { expected_version: 2, reason: reason("sold") }).await;
+    node.findings.alarms.find(&[]);
+    record(&node).await;
+    assert_eq!(chat().await.matches("Key retired: key-0").count(), 2);
 }

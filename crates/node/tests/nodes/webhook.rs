@@ -293,11 +293,12 @@ async fn a_missing_file_fails_the_check_and_an_unsafe_address_the_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_nodes() {
-    let [all, other_keys, outside] = [(); 3].map(|()| Receiver::answering(&[]));
+    let [all, other_keys, outside, pager] = [(); 4].map(|()| Receiver::answering(&[]));
     let mut cluster = Cluster::formatted();
     for index in 0..3 {
         cluster.configs[index].webhook = vec![
             Webhook::to(&all.url()),
+            Webhook { incidents: true, ..Webhook::to(&pager.url()) },
             Webhook { except_keys: vec!["v*".into()], ..Webhook::to(&other_keys.url()) },
             Webhook { format: Format::Heartbeat, every_seconds: Some(1), ..Webhook::to(&outside.url()) },
         ];
@@ -306,6 +307,8 @@ async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_no
     let key = add_key(&cluster).await;
     Actor::start(&cluster, "alpha", Script::new(&key, 1)).wait_for_lease().await;
     all.wait_for("alarm", "no standby is ready").await;
+    let page = pager.wait_for("alarm", "the holder alpha has disconnected").await;
+    assert!(page["context"].as_str().unwrap().contains("does not sign, alpha at 127."), "{page}");
     let signs = outside.posts().len();
     eventually("signs of life", async || outside.posts().len() >= signs + 4).await;
 

@@ -5,9 +5,7 @@ use super::keys::KeyStatus;
 use super::{ClusterView, NodeView, SignerView};
 use crate::explain::shown_by;
 use interlock_core::{KeyId, KeyName, SignerId};
-use interlock_health::{
-    AnswerFacts, Delivery, ForkReport, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers,
-};
+use interlock_health::{AnswerFacts, ForkReport, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers};
 use interlock_node::certificate_to_renew;
 use interlock_proto::{problem_to_wire, v1};
 use interlock_tls::{Expiry, Of};
@@ -97,7 +95,7 @@ fn health_of_leader(cluster: &ClusterView) -> Option<&v1::Health> {
 
 /// An older leader lists advice with the problems.
 fn is_advice_now(problem: &v1::Problem) -> bool {
-    Kind::from_label(&problem.kind).is_some_and(|kind| kind.delivery() == Delivery::Advice)
+    Kind::from_label(&problem.kind).is_some_and(|kind| kind.severity() == Severity::Advice)
 }
 
 /// An older leader reports problems only with each key.

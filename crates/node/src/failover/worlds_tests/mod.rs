@@ -8,7 +8,7 @@
 
 mod hosts;
 
-use super::alarms::Alarms;
+use super::Detections;
 use super::drain::Drains;
 use super::testing::holder;
 use super::tick::{Detector, TickInput};
@@ -406,7 +406,7 @@ impl World {
             state: &*state,
             drains: &Drains::default(),
             identity: None,
-            alarms: &Alarms::default(),
+            detections: &Detections::default(),
             is_leader: true,
             hears_majority: true,
             is_complete: true,

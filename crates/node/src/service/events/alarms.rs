@@ -1,4 +1,4 @@
-//! Converts alarms of the failure detector to events. An alarm is an event when it is raised, when its text changes,
+//! Converts alarms to events. An alarm is an event when it is raised, when its text changes,
 //! and when it ends.
 
 use crate::failover::{Alarms, News};
@@ -64,11 +64,10 @@ mod tests {
 
     #[test]
     fn ended_alarms_are_listed_in_order_for_one_key_or_for_all() {
-        let (alarms, kind) = (Alarms::default(), crate::failover::AlarmKind::NoCandidate);
-        let name = interlock_core::KeyName::parse("val").unwrap();
+        let (alarms, kind) = (Alarms::default(), interlock_health::Kind::NoCandidate);
         for key in [KeyId([2; 32]), KeyId([1; 32])] {
-            alarms.raise(key, kind, &name, "no standby".to_owned(), std::time::Instant::now());
-            alarms.clear(key, kind);
+            alarms.find(&[(key, "val", kind, "no standby")]);
+            alarms.find(&[]);
         }
         let keys = |only: Option<KeyId>| {
             let events = ended(&alarms, only);

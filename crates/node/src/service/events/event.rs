@@ -2,11 +2,11 @@
 //! happen all the time.
 
 use crate::audit_wire::{Item, describe_event, summary};
-use crate::failover::{Alarm, News};
+use crate::failover::News;
 use interlock_core::events::{Event, Fact};
 use interlock_core::{Action, Command, KeyId, Rule, Verdict};
+use interlock_health::incident::Alarm;
 use interlock_proto::{holder_to_wire, v1};
-use std::time::Instant;
 
 pub(super) fn event(item: &Item<'_>, key_name: impl FnOnce() -> String) -> Option<v1::Event> {
     let Item { at, command, verdict, at_ms } = item;
@@ -50,8 +50,7 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
         Fact::Blocks(_) => return None,
         Fact::Command(..) => return event(&Item::of_event(recorded)?, key_name),
         Fact::Alarm(record) => {
-            let ((key, kind), alarm) =
-                Alarm::from_record(record, Instant::now()).filter(|(id, _)| id.1.is_listed())?;
+            let ((key, kind), alarm) = Alarm::from_record(record).filter(|(id, _)| id.1.is_listed())?;
             let over = !record.is_open;
             let news = News { key, kind, alarm, over, ended_at_ms: over.then_some(recorded.unix_ms) };
             return Some(v1::Event { log_index, ..super::alarms::event(news) });

@@ -92,7 +92,7 @@ impl Team {
         let keys: Vec<KeyId> = self.keys.iter().copied().collect();
         let mut assessment = Assessment::default();
         for some in keys.chunks(KEYS_AT_ONCE) {
-            look.check(some, |facts, health| assessment.add_key(&facts.record.name, health));
+            look.check(some, |facts, health| assessment.add_key(facts, health));
             tokio::task::yield_now().await;
         }
         assessment

@@ -128,6 +128,8 @@ fn parameter(answer: &str, name: &str) -> Option<Value> {
 
 fn title(message: &Message) -> String {
     let what = match message.kind {
+        _ if message.retired => "Key retired",
+        _ if message.replaced => "Replaced by a worse incident",
         "alarm" if message.repeat => "Alarm, still open",
         "alarm" => "Alarm",
         "alarm_over" => "Alarm over",
@@ -158,7 +160,7 @@ fn title(message: &Message) -> String {
 fn digest(post: &Post, max: usize, line: impl Fn(&str, &str) -> String) -> String {
     let (mut text, mut length, mut left) = (String::new(), 0, post.messages.len() + post.more);
     for message in &post.messages {
-        let (title, said) = (title(message), one_line(&message.text, max / 4));
+        let (title, said) = (title(message), with_guidance(&message.text, message, max / 4));
         length += title.encode_utf16().count() + said.encode_utf16().count() + 3;
         if length > max {
             break;
@@ -171,6 +173,12 @@ fn digest(post: &Post, max: usize, line: impl Fn(&str, &str) -> String) -> Strin
         text += &format!("{left} more: see `interlock events`\n");
     }
     text + &format!("Interlock cluster {}, guard node {}", post.cluster, post.node)
+}
+
+/// About `max` characters. A long text does not displace the guidance.
+fn with_guidance(text: &str, message: &Message, max: usize) -> String {
+    let guidance = one_line(&message.guidance(), max * 2 / 3);
+    one_line(text, max - guidance.chars().count()) + &guidance
 }
 
 /// Returns at most `max` characters, without line ends and other hidden characters.

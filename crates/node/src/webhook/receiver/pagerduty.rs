@@ -1,7 +1,7 @@
 //! PagerDuty's Events API v2: one event for each message. The end of an alarm resolves its alert, even if another node
 //! reports it. The reason is that the common key is made from the subject of the message.
 
-use super::{one_line, title};
+use super::{title, with_guidance};
 use crate::webhook::message::{Message, Post, Urgency};
 use interlock_core::text::printable;
 use serde_json::{Value, json};
@@ -22,9 +22,16 @@ pub(super) fn bodies(post: &Post) -> Vec<Value> {
     for message in &post.messages {
         let (subject, (action, severity)) = (message.topic(), meaning(message));
         let about = format!("{}/{subject}", message.subject().1.as_deref().unwrap_or("all keys"));
-        let details = json!({ "text": printable(&message.text), "id": message.id, "node": post.node, "at_ms": message.at_ms });
+        let details = json!({
+            "text": printable(&message.text),
+            "context": message.context.as_deref().map(printable),
+            "help": message.help,
+            "id": message.id,
+            "node": post.node,
+            "at_ms": message.at_ms,
+        });
         let payload = json!({
-            "summary": one_line(&format!("{}: {}", title(message), message.text), SUMMARY_MAX),
+            "summary": with_guidance(&format!("{}: {}", title(message), message.text), message, SUMMARY_MAX),
             "source": format!("interlock {}", post.cluster),
             "severity": severity,
             "component": message.key,
