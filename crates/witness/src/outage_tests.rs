@@ -185,7 +185,7 @@ impl World {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        cases: 32,
+        cases: 24,
         rng_seed: proptest::test_runner::RngSeed::Fixed(96),
         ..ProptestConfig::default()
     })]

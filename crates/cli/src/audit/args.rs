@@ -87,9 +87,9 @@ pub(crate) struct AuditReportArgs {
     /// The period is this month, in UTC
     #[arg(long, value_name = "YYYY-MM", conflicts_with_all = ["from", "to"])]
     pub(crate) month: Option<String>,
-    /// Only this key: its name, or its ID of 64 hex digits
-    #[arg(long, value_name = "NAME")]
-    pub(crate) key: Option<String>,
+    /// Only these keys: names, patterns such as 'juno-*', or IDs; repeat it, or use commas
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub(crate) key: Vec<String>,
     /// Write a document for a customer instead
     #[arg(long, value_enum, conflicts_with = "output")]
     pub(crate) format: Option<DocumentFormat>,

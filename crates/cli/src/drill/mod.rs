@@ -19,6 +19,10 @@ use watch::{Timing, Watcher};
 const BACK_PATIENCE: Duration = Duration::from_secs(10);
 const BACK_PAUSE: Duration = Duration::from_millis(200);
 
+/// The failovers of a drill have this reason, or end with that mark. The log keeps them, so they must never change.
+pub(crate) const DEFAULT_REASON: &str = "drill";
+pub(crate) const REASON_MARK: &str = " [drill]";
+
 #[derive(Debug, Args)]
 pub(crate) struct DrillArgs {
     /// Name of the key
@@ -30,7 +34,7 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "SIGNER")]
     pub(crate) to: Option<String>,
     /// Reason, for the audit trail
-    #[arg(long, default_value = "drill")]
+    #[arg(long, default_value = DEFAULT_REASON)]
     pub(crate) reason: String,
     /// Longest wait for the first approval of each new holder; 0: no wait
     #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u64).range(0..=3600))]
@@ -115,7 +119,10 @@ impl Drill<'_> {
         let request = v1::FailoverRequest {
             name: self.args.name.clone(),
             to,
-            reason: self.args.reason.clone(),
+            reason: match self.args.reason.as_str() {
+                DEFAULT_REASON => DEFAULT_REASON.to_owned(),
+                given => format!("{given}{REASON_MARK}"),
+            },
             expected_epoch: Some(epoch),
             ..Default::default()
         };

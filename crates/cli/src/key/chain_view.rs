@@ -42,9 +42,13 @@ impl ChainView {
             .seconds_to_jail
             .map(|seconds| format!(", about {}", rough_time(seconds)))
             .unwrap_or_default();
-        let jail = self
-            .blocks_to_jail
-            .map(|blocks| ("until a jail", format!("it may miss {blocks} more blocks{time}")));
+        let jail = match self.blocks_to_jail {
+            Some(blocks) => Some(("until a jail", format!("it may miss {blocks} more blocks{time}"))),
+            None if self.standing.as_deref() == Some("in_set") => {
+                Some(("until a jail", "unknown".to_owned()))
+            }
+            None => None,
+        };
         let nodes = self.nodes.iter().map(|node| ("watched node", node.text()));
         [("on chain", self.text())].into_iter().chain(jail).chain(nodes).collect()
     }

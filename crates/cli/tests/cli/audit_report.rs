@@ -203,11 +203,20 @@ fn an_export_continues_after_any_interruption_and_no_change_of_it_passes() {
         succeed(&guard, &format!("audit verify --file {file}"));
 
         let text = read(file);
+        let rotated = succeed(&guard, &format!("audit export{flag} --config viewer.toml"));
+        guard.scratch.write("joined", &format!("{text}{rotated}"));
+        succeed(&guard, "audit verify --file joined");
+        let joined = succeed(&guard, &format!("{period} --key v*,*l --file joined --output json"));
+        assert_eq!(serde_json::from_str::<Value>(&joined).unwrap()["changes"], of_file["changes"]);
+        guard.refused(&format!("{period} --key x* --config viewer.toml"), 2, "IL-0005");
+
         let without: Vec<&str> = text.lines().filter(|line| !line.contains("round-100)")).collect();
         for changed in [
             text.replace(&hex::encode("round-100"), &hex::encode("round-999")),
             without.join("\n"),
-            text.repeat(2),
+            text.replace("round-100", "round-999"),
+            text.clone() + &without.join("\n"),
+            text.clone() + without[0],
         ] {
             guard.scratch.write("changed", &changed);
             assert_ne!(guard.scratch.run(&format!("{period} --file changed")).code, 0, "{changed}");

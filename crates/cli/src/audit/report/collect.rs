@@ -3,16 +3,20 @@
 //! Approvals are only counted. So the memory depends on the changes in the period, not on the length of the trail.
 
 use super::chain::PeriodChain;
+use super::choice::KeyChoice;
+use super::clock::ClockCheck;
 use super::entry::{Change, Entry, Move};
+use super::outage::Cause;
 use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
 use crate::key::view::AtView;
 use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::events::{Event, Fact, Link};
-use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position, Rule, Verdict};
+use interlock_core::{Action, AuditChain, Command, KeyId, LogPosition, Position, Rule, Verdict};
 use interlock_node::{ChainReport, StoredRecord, audit_record_to_wire, describe_event};
+use interlock_proto::v1;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most refused positions that are listed. A signer can request any number of them, so the others are only counted.
 const DOUBLE_SIGNS_MAX: usize = 1000;
@@ -62,6 +66,8 @@ pub(super) struct RefusalCount {
 pub(super) struct Collected {
     /// What the records cannot show about the period, as text.
     pub(super) missing: Vec<String>,
+    /// Null: no event is known to have a wrong time.
+    pub(super) wrong_clock: Option<String>,
     pub(super) records: u64,
     pub(super) changes: Vec<Placed<Change>>,
     #[serde(rename = "failovers")]
@@ -75,9 +81,9 @@ pub(super) struct Collected {
     pub(super) unlisted_failovers: u64,
     #[serde(skip)]
     pub(super) is_from_events: bool,
-    /// Something was about the chosen key.
+    /// The choices that have matched a key.
     #[serde(skip)]
-    pub(super) has_key: bool,
+    pub(super) matched: BTreeSet<KeyChoice>,
     pub(super) refusals: Vec<RefusalCount>,
     pub(super) uptime: Vec<Uptime>,
     /// `None`: the period has no record.
@@ -99,17 +105,12 @@ pub(super) struct End {
     pub(super) is_current: bool,
 }
 
-#[derive(Debug)]
-pub(super) enum KeyChoice {
-    Id(KeyId),
-    Name(String),
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     period: Period,
-    /// `None`: all keys.
-    only: Option<KeyChoice>,
+    /// Empty: all keys.
+    only: Vec<KeyChoice>,
+    clock: ClockCheck,
     names: BTreeMap<KeyId, String>,
     found: Collected,
     double_signs: BTreeMap<(Option<KeyId>, Position), Placed<DoubleSign>>,
@@ -131,18 +132,39 @@ impl Collector {
     }
 
     /// Lists nothing about other keys, or about the whole cluster: a reason there can name another customer.
-    pub(super) fn only(self, only: Option<KeyChoice>) -> Self {
+    pub(super) fn only(self, only: Vec<KeyChoice>) -> Self {
         Self { only, ..self }
     }
 
     fn is_chosen(&mut self, key: Option<KeyId>) -> bool {
-        let is_chosen = match &self.only {
-            None => true,
-            Some(KeyChoice::Id(id)) => key == Some(*id),
-            Some(KeyChoice::Name(name)) => key.and_then(|key| self.names.get(&key)) == Some(name),
-        };
-        self.found.has_key |= is_chosen;
+        let mut is_chosen = self.only.is_empty();
+        let Some(key) = key else { return is_chosen };
+        for choice in self.only.iter().filter(|choice| choice.matches(key, self.names.get(&key))) {
+            self.found.matched.insert(choice.clone());
+            is_chosen = true;
+        }
         is_chosen
+    }
+
+    /// A key of the cluster. It may be older than all records.
+    pub(super) fn add_key(&mut self, key: &v1::Key) {
+        let Ok(id) = interlock_proto::key_id(&key.key_id) else { return };
+        self.names.insert(id, key.name.clone());
+        if self.is_chosen(Some(id)) {
+            self.uptimes.identify(id, key.chain_id.clone(), &key.public_key);
+        }
+    }
+
+    /// Takes any command, also from outside the period.
+    pub(super) fn identify(&mut self, command: &Command) {
+        if let Action::AddKey(add) = &command.action {
+            self.names.entry(command.key).or_insert_with(|| add.name.to_string());
+            self.uptimes.identify(command.key, add.chain.name().into_owned(), add.public_key.as_bytes());
+        }
+    }
+
+    pub(super) fn lacks_identity(&self) -> bool {
+        self.uptimes.lacks_identity()
     }
 
     pub(super) fn lacks(&mut self, text: String) {
@@ -176,9 +198,7 @@ impl Collector {
         self.oldest.get_or_insert((record.at, record.applied_at_ms, begins_cluster));
         self.newest_ms = record.applied_at_ms.or(self.newest_ms);
         self.reaches_events |= record.verdict == Verdict::RulesRaised { rules: RULES_WITH_EVENTS };
-        if let Action::AddKey(add) = &record.command.action {
-            self.names.insert(record.key(), add.name.to_string());
-        }
+        self.identify(&record.command);
         // A record without a time gets the time of the record before it. If there is none, the record is listed,
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
@@ -204,17 +224,48 @@ impl Collector {
             self.found.last_event = link.or(self.found.last_event);
             self.found.newest = event.newest_record.or(self.found.newest);
         }
-        let span = event.span_ms();
-        if *span.start() >= self.period.to_ms || *span.end() < self.period.from_ms {
-            return;
+        if let Fact::Command(command, _) = &event.fact {
+            self.identify(command);
         }
         if let (Some(key), Some(name)) = (event.key, &event.key_name) {
-            self.names.entry(key).or_insert_with(|| name.to_string());
+            self.names.insert(key, name.to_string());
         }
+        for misdated in self.clock.add(self.period, event) {
+            self.add_misdated(&misdated, event.unix_ms);
+        }
+
+        let span = event.span_ms();
+        if *span.start() < self.period.to_ms && *span.end() >= self.period.from_ms {
+            self.add_of_period(event);
+        } else if let (Fact::Blocks(runs), Some(key)) = (&event.fact, event.key)
+            && !runs.is_empty()
+            && self.is_chosen(event.key)
+        {
+            self.uptimes.add_runs(self.period, key, runs);
+        }
+    }
+
+    /// It happened before `until_ms`, and is listed without a time.
+    fn add_misdated(&mut self, event: &Event, until_ms: u64) {
+        self.found.records += 1;
+        let entry = Entry::of_event(event);
+        if matches!(entry, Entry::Alarm(_) | Entry::Routine) || !self.is_chosen(event.key) {
+            return;
+        }
+
+        self.list(entry, event.key, event.at, None, String::new());
+        let [wrong, until] = [event.unix_ms, until_ms].map(rfc3339);
+        self.found.wrong_clock.get_or_insert(format!(
+            "before {until}, the clock of a guard node showed {wrong}: the times of some events are unknown"
+        ));
+    }
+
+    fn add_of_period(&mut self, event: &Event) {
         self.found.records += 1;
         if let Fact::Restored { since_ms, .. } = event.fact {
             let [from, to] = [since_ms.max(self.period.from_ms), event.unix_ms].map(rfc3339);
             self.lacks(format!("the events from {from} to {to} were lost in a restore"));
+            self.uptimes.restores.push(Cause::restore(event.span_ms()));
         }
         if !self.is_chosen(event.key) {
             return;
@@ -244,7 +295,13 @@ impl Collector {
         };
         match entry {
             Entry::Change(what) => self.found.changes.push(Placed { place, what }),
-            Entry::Move(what) => self.found.moves.push(Placed { place, what }),
+            Entry::Move(mut what) => {
+                if let Some(before) = self.found.moves.iter_mut().rfind(|it| it.place.key_id == place.key_id)
+                {
+                    what.mark_old_drill(&mut before.what);
+                }
+                self.found.moves.push(Placed { place, what });
+            }
             Entry::DoubleSign { position, signer } => {
                 self.found.double_sign_requests += 1;
                 if let Some(known) = self.double_signs.get_mut(&(key, position)) {

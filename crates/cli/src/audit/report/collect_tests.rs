@@ -1,5 +1,6 @@
 //! What a report says about a trail of the real approval rules, and what it reports as missing.
 
+use super::super::entry::MoveCause;
 use super::*;
 use interlock_core::cometbft::{CometbftClaim, CometbftIntent, Step, Timestamp};
 use interlock_core::command::AddKey;
@@ -133,7 +134,11 @@ fn a_period_has_its_changes_failovers_and_double_signs_and_no_others() {
         .collect();
     assert_eq!(
         moves,
-        [("automatic", None, "alpha"), ("drill", Some("alpha"), "beta"), ("operator", Some("beta"), "alpha")]
+        [
+            (MoveCause::Automatic, None, "alpha"),
+            (MoveCause::Drill, Some("alpha"), "beta"),
+            (MoveCause::Operator, Some("beta"), "alpha")
+        ]
     );
     let [double_sign] = &found.double_signs[..] else { panic!("one position: {:?}", found.double_signs) };
     assert_eq!((&*double_sign.what.signer, double_sign.what.requests), ("alpha", 2));
@@ -384,6 +389,10 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     node.act(1_100_000, saw("beta", 70, 40, Outcome::Signed));
     let found = report(&node);
     let key = &found.uptime[0];
+    assert_eq!(
+        (key.chain_id.as_deref(), key.validator_address.as_deref()),
+        (Some("chain-1"), Some("4BB06F8E4E3A7715D201D573D0AA423762E55DAB"))
+    );
     assert_eq!((key.percent, key.percent_of_seen), (Some(77.777), Some(97.222)));
     let [missed, unknown] = &key.gaps[..] else { panic!("{key:?}") };
     assert_eq!((missed.heights, unknown.heights), (Some([50, 51]), Some([52, 69])));
@@ -394,7 +403,7 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     );
     assert_eq!(
         (key.outages[0].cause.as_deref(), found.changes[0].what.kind),
-        (Some("failover (session closed)"), "copy-seen")
+        (Some("a fault that led to a failover (session closed)"), "copy-seen")
     );
 }
 
@@ -405,8 +414,9 @@ fn the_report_of_one_key_lists_nothing_about_another() {
     node.sign(1_020, "alpha", 11, 1);
     node.sign(1_030, "alpha", 11, 2);
     node.freeze(1_040, "operator ops: why");
-    for (key, count) in [(node.key, 1), (KeyId([9; 32]), 0)] {
-        let mut collector = Collector::new(PERIOD).only(Some(KeyChoice::Id(key)));
+    for (key, count) in [(&*node.key.to_string(), 1), (&"09".repeat(32), 0), ("v*", 1), ("v", 0)] {
+        let mut collector = Collector::new(PERIOD)
+            .only(KeyChoice::parse("x*").into_iter().chain(KeyChoice::parse(key)).collect());
         node.trail.iter().for_each(|stored| collector.add(stored.clone()));
         let found = collector.finish(CURRENT);
         assert_eq!(
@@ -414,5 +424,37 @@ fn the_report_of_one_key_lists_nothing_about_another() {
             [count; 4]
         );
         assert!(found.missing.is_empty() && found.chain.unwrap().holds());
+    }
+}
+
+#[test]
+fn a_wrong_clock_hides_no_event() {
+    use interlock_core::events::{Act, DAY_MS};
+    let period = Period { from_ms: 50 * DAY_MS, to_ms: 60 * DAY_MS };
+    for (day, listed_day) in [(52, Some(52)), (92, None), (12, None)] {
+        let mut collector = Collector::new(period);
+        for (log_index, day) in (1..).zip([40, 51, day, 53, 70]) {
+            let at = LogPosition { log_index, item: 0 };
+            let fact = Fact::Act(Act::Backup, reason("x"));
+            collector.add_event(
+                None,
+                &Event {
+                    at,
+                    unix_ms: day * DAY_MS,
+                    fact,
+                    key: None,
+                    key_name: None,
+                    author: None,
+                    newest_record: None,
+                },
+            );
+        }
+
+        let found = collector.finish_events(70 * DAY_MS, 70 * DAY_MS);
+        let days: Vec<_> = found.changes.iter().map(|it| Some(it.place.applied_at_ms? / DAY_MS)).collect();
+        assert_eq!(
+            (days, found.wrong_clock.is_some()),
+            (vec![Some(51), listed_day, Some(53)], listed_day.is_none())
+        );
     }
 }

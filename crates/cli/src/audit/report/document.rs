@@ -1,6 +1,7 @@
 //! A report in the words of a customer: without rules, log positions and signatures. Pure.
 
 use super::collect::{Collected, Place, Placed};
+use super::entry::MoveCause;
 use super::outage::Outage;
 use super::period::{Period, rfc3339};
 use super::uptime::Uptime;
@@ -26,6 +27,9 @@ pub(super) struct Document {
 
 pub(super) struct KeySummary {
     pub(super) name: String,
+    /// Empty: unknown.
+    pub(super) chain_id: String,
+    pub(super) validator_address: String,
     pub(super) result: TargetResult,
     pub(super) total: Counts,
     /// Each date of the period. `None`: no block was seen.
@@ -56,6 +60,8 @@ impl Document {
         let days = (period.from_ms / DAY_MS).max(last_day.saturating_sub(DAYS_MAX))..=last_day;
         let summary = |key: &Uptime| KeySummary {
             name: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
+            chain_id: key.chain_id.clone().unwrap_or_default(),
+            validator_address: key.validator_address.clone().unwrap_or_default(),
             result: if warning.is_some() { TargetResult::Unproven } else { judge(key, target) },
             total: key.total,
             days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),
@@ -71,6 +77,7 @@ impl Document {
             ("Prevented double signs", double_signs(found)),
         ];
         let [from, to] = [period.from_ms, period.to_ms].map(|ms| short_time(&rfc3339(ms)));
+        let warning = warning.or_else(|| found.wrong_clock.clone());
         Self { from, to, target, warning, keys, lists }
     }
 }
@@ -104,7 +111,7 @@ pub(super) fn outages(key: &Uptime) -> Vec<Line> {
     };
 
     let mut lines = Vec::new();
-    for Outage { heights, from, to, jailed, cause } in &key.outages {
+    for Outage { heights, from, to, jailed, cause, .. } in &key.outages {
         let mut text = "missed".to_owned();
         text.extend((*jailed > 0).then(|| format!(", {jailed} of them in jail")));
         text.extend((from != to).then(|| format!(", until {}", short_time(to))));
@@ -139,7 +146,7 @@ fn join_bulk(lines: &[Line]) -> Vec<Line> {
 }
 
 fn moves(found: &Collected, wants_drills: bool) -> Vec<Line> {
-    let wanted = found.moves.iter().filter(|moved| (moved.what.cause == "drill") == wants_drills);
+    let wanted = found.moves.iter().filter(|moved| (moved.what.cause == MoveCause::Drill) == wants_drills);
     let describe = |Placed { place, what }: &Placed<super::entry::Move>| match &what.from {
         Some(from) => line(
             place,

@@ -57,6 +57,15 @@ fn the_target_is_met_only_if_the_blocks_prove_it() {
         let document =
             month("val", |height| if heights.contains(&height) { outcome } else { Some(Outcome::Signed) });
         assert_eq!(document.keys[0].result, result, "{heights:?} {outcome:?}");
+
+        let owed = if outcome == Some(Outcome::NotInSet) { 0 } else { heights.end - heights.start };
+        let thousandths = (28 * PER_DAY - owed) * 100_000 / (28 * PER_DAY);
+        let percent = format!("{}.{:03}", thousandths / 1000, thousandths % 1000);
+        assert!(
+            html::render(&document).contains(&format!("{percent} %: {result}")),
+            "{heights:?} {outcome:?}"
+        );
+        assert!(csv::render(&document).contains(&format!("00:00:00,{percent},")), "{heights:?} {outcome:?}");
     }
 }
 
@@ -64,11 +73,12 @@ fn the_target_is_met_only_if_the_blocks_prove_it() {
 fn text_of_users_stays_text() {
     let hostile = "=1,\"<img>&;\"@x";
     let mut document = month(hostile, |_| Some(Outcome::Missed));
+    document.keys[0].chain_id = hostile.to_owned();
     document.warning = Some(hostile.to_owned());
     document.lists[0].1[0].text = hostile.to_owned();
 
     let page = html::render(&document);
-    assert!(!page.contains("<img") && page.matches("&lt;img>&amp;").count() == 4, "{page}");
+    assert!(!page.contains("<img") && page.matches("&lt;img>&amp;").count() == 5, "{page}");
     let table = csv::render(&document);
     assert_eq!(table.matches(r#","'=1,""<img>&;'""@x""#).count(), table.matches("<img>").count(), "{table}");
 }

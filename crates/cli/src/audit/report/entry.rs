@@ -1,6 +1,7 @@
 //! What a report says about one record: who changed what, which signer got a lease, and which double sign was refused.
 //! Pure.
 
+use crate::drill::{DEFAULT_REASON, REASON_MARK};
 use interlock_core::events::{Event, Fact};
 use interlock_core::witness::{REASON_PREFIX, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
@@ -10,8 +11,6 @@ use serde::Serialize;
 
 /// The reasons of guard nodes begin with this. The log of the cluster contains them, so this must never change.
 const AUTOMATIC: &str = "automatic";
-/// The default reason of `interlock drill`. A custom reason usually contains this word too.
-const DRILL: &str = "drill";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Entry {
@@ -40,11 +39,24 @@ pub(super) struct Change {
     pub(super) detail: Option<String>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, derive_more::Display)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum MoveCause {
+    #[display("automatic")]
+    Automatic,
+    #[display("operator")]
+    Operator,
+    #[display("drill")]
+    Drill,
+    /// The signer took a lease that no signer held.
+    #[display("free")]
+    Free,
+}
+
 /// A lease that went to a signer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Move {
-    /// `automatic`, `operator`, `drill`, or `free`: the signer took a lease that no signer held.
-    pub(super) cause: &'static str,
+    pub(super) cause: MoveCause,
     pub(super) from: Option<String>,
     pub(super) to: String,
     pub(super) epoch: u64,
@@ -52,6 +64,18 @@ pub(super) struct Move {
     pub(super) reason: Option<String>,
     /// What the operator stated about the old holder.
     pub(super) fenced: Option<String>,
+}
+
+impl Move {
+    /// Older releases do not mark a drill. It went there and back for one reason, which usually has that word.
+    pub(super) fn mark_old_drill(&mut self, before: &mut Self) {
+        let has_word = self.reason.as_ref().is_some_and(|text| text.to_lowercase().contains("drill"));
+        let is_return = before.from.as_ref() == Some(&self.to) && before.reason == self.reason;
+        if has_word && is_return && [before.cause, self.cause] == [MoveCause::Operator; 2] {
+            before.cause = MoveCause::Drill;
+            self.cause = MoveCause::Drill;
+        }
+    }
 }
 
 impl Entry {
@@ -67,7 +91,7 @@ impl Entry {
             Fact::Repeats { rule, count, .. } => return Self::Repeats(*rule, *count),
             Fact::Alarm(alarm) => {
                 let is_effect = Kind::from_label(&alarm.id.1)
-                    .is_some_and(|kind| kind >= Kind::NotVoting || kind == Kind::Jailed);
+                    .is_none_or(|kind| kind >= Kind::NotVoting || kind == Kind::Jailed);
                 let is_cause = alarm.is_open && alarm.severity == Severity::Critical.name() && !is_effect;
                 return if is_cause { Self::Alarm(alarm.text.clone()) } else { Self::Routine };
             }
@@ -109,13 +133,14 @@ impl Entry {
 
 fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> Move {
     let Action::Handover { reason, grounds, .. } = action else {
-        return Move { cause: "free", from, to, epoch, by: None, reason: None, fenced: None };
+        return Move { cause: MoveCause::Free, from, to, epoch, by: None, reason: None, fenced: None };
     };
     let (by, text) = split_author(reason);
-    let cause = match &by {
-        Some(by) if by == AUTOMATIC => "automatic",
-        _ if text.to_lowercase().contains(DRILL) => "drill",
-        _ => "operator",
+    let (cause, text) = match text.strip_suffix(REASON_MARK) {
+        _ if by.as_deref() == Some(AUTOMATIC) => (MoveCause::Automatic, text),
+        Some(given) => (MoveCause::Drill, given.to_owned()),
+        None if text == DEFAULT_REASON => (MoveCause::Drill, text),
+        None => (MoveCause::Operator, text),
     };
     let fenced = match grounds {
         Some(Grounds::Fenced(attestation)) => Some(split_author(attestation).1),
@@ -124,15 +149,16 @@ fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> 
     Move { cause, from, to, epoch, by, reason: Some(text), fenced }
 }
 
+fn names(signers: &[SignerId]) -> Option<String> {
+    let names: Vec<&str> = signers.iter().map(SignerId::as_str).collect();
+    Some(format!("signers: {}", names.join(", ")))
+}
+
 fn change(action: &Action) -> Option<Change> {
     let unsigned = |kind, detail| Change { kind, by: None, reason: None, detail };
     let signed = |kind, reason: &Reason, detail| {
         let (by, reason) = split_author(reason);
         Change { kind, by, reason: Some(reason), detail }
-    };
-    let names = |signers: &[SignerId]| {
-        let names: Vec<&str> = signers.iter().map(SignerId::as_str).collect();
-        Some(format!("signers: {}", names.join(", ")))
     };
     Some(match action {
         Action::AddKey(add) => unsigned("added", names(&add.signers)),

@@ -28,16 +28,21 @@ fn a_reason_names_who_gave_it_only_if_a_guard_node_wrote_that() {
 
 #[test]
 fn a_failover_has_its_cause() {
-    let cause = |text: &str| moved_because(text, None).cause;
+    let cause = |text: &str| moved_because(text, None).cause.to_string();
     assert_eq!(cause("operator ops: kernel"), "operator");
-    assert_eq!(cause("operator ops: Fire-Drill of the third quarter"), "drill");
+    assert_eq!(cause("operator ops: this is not a drill"), "operator");
+    assert_eq!(["operator ops: after the incident [drill]", "operator ops: drill"].map(cause), ["drill"; 2]);
+    let mut there = Move { from: Some("home".into()), ..moved_because("operator ops: Fire-Drill", None) };
+    let mut back = Move { to: "home".into(), ..there.clone() };
+    back.mark_old_drill(&mut there);
+    assert_eq!([there.cause, back.cause], [MoveCause::Drill; 2]);
     assert_eq!(cause("automatic: drilled through"), "automatic");
     let fenced =
         moved_because("operator ops: dead", Some(Grounds::Fenced(reason("operator ops: power is off"))));
-    assert_eq!((fenced.cause, fenced.fenced.as_deref()), ("operator", Some("power is off")));
+    assert_eq!((fenced.cause, fenced.fenced.as_deref()), (MoveCause::Operator, Some("power is off")));
     let holder = Holder { signer: SignerId::parse("beta").unwrap(), incarnation: Incarnation([1; 16]) };
     let taken = lease_move(&Action::Acquire { holder, expected_epoch: Epoch(1) }, None, "beta".to_owned(), 2);
-    assert_eq!((taken.cause, taken.by, taken.reason), ("free", None, None));
+    assert_eq!((taken.cause, taken.by, taken.reason), (MoveCause::Free, None, None));
 }
 
 #[test]

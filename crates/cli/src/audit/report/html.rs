@@ -30,7 +30,10 @@ pub(super) fn render(document: &Document) -> String {
     include_str!("report.html").replace("{body}", &body)
 }
 
-fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -> String {
+fn summary(key: &KeySummary, target: f64) -> String {
+    let KeySummary { name, chain_id, validator_address, result, total, days } = key;
+    let [chain_id, address] =
+        [chain_id, validator_address].map(|text| escape(if text.is_empty() { "unknown" } else { text }));
     let class = match result {
         TargetResult::Met => "good",
         TargetResult::Missed => "bad",
@@ -38,7 +41,9 @@ fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -
     };
     let bars: String = days.iter().map(|(date, counts)| bar(date, *counts, target)).collect();
     format!(
-        "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n<div class=days>{bars}</div>\n<p class=soft>{}</p></section>\n",
+        "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n\
+         <p>Chain <code>{chain_id}</code>, validator address <code>{address}</code></p>\n\
+         <div class=days>{bars}</div>\n<p class=soft>{}</p></section>\n",
         escape(name),
         percent_text(total.percent()),
         counts_text(*total)
@@ -66,7 +71,7 @@ fn percent_text(percent: Option<f64>) -> String {
 
 fn counts_text(Counts { signed, missed, jailed, not_in_set, unknown }: Counts) -> String {
     format!(
-        "Blocks: {signed} signed, {missed} missed, {jailed} in jail, {unknown} not observed, {not_in_set} outside the validator set."
+        "Blocks: {signed} signed, {missed} missed, {jailed} in jail, {unknown} unknown, {not_in_set} outside the validator set."
     )
 }
 

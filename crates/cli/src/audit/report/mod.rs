@@ -1,6 +1,8 @@
 //! `interlock audit report`: what happened in a period, for an audit. It also reports what the records cannot show.
 
 mod chain;
+mod choice;
+mod clock;
 mod collect;
 mod csv;
 mod document;
@@ -19,10 +21,10 @@ use super::{broken, require_undamaged};
 use crate::error::{CliError, codes};
 use crate::operator::wrong_argument;
 use crate::output;
-use collect::{Collected, Collector, KeyChoice};
+use choice::KeyChoice;
+use collect::{Collected, Collector};
 use document::Document;
 use interlock_client::OperatorClient;
-use interlock_core::KeyId;
 use interlock_proto::v1;
 use other_nodes::Comparison;
 use period::Period;
@@ -52,63 +54,60 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
 
 /// Also returns the node that was read.
 async fn read(args: &AuditReportArgs, period: Period) -> Result<(Reading, Option<u64>), CliError> {
-    let choose = |text: &str| {
-        hex::FromHex::from_hex(text)
-            .map_or_else(|_| KeyChoice::Name(text.to_owned()), |id| KeyChoice::Id(KeyId(id)))
+    let mut choices = args.key.iter().map(|text| KeyChoice::parse(text)).collect::<Result<Vec<_>, _>>()?;
+    let (reading, node_id) = if let Some(file) = &args.file {
+        (read::of_file(file, Collector::new(period).only(choices.clone()), period)?, None)
+    } else {
+        let mut source = Source::open(&args.source)?;
+        let collector = match &source {
+            Source::Node { client, .. } => collector_of_cluster(client, &mut choices, period).await?,
+            Source::Directory(..) => Collector::new(period).only(choices.clone()),
+        };
+        (read::of_source(&mut source, collector, period).await?, source.node_id())
     };
-    let collector = Collector::new(period).only(args.key.as_deref().map(choose));
-    let reading = match &args.file {
-        Some(file) => read::of_file(file, collector, period)?,
-        None => {
-            let mut source = Source::open(&args.source)?;
-            if let Source::Node { client, .. } = &source {
-                let client = client.clone();
-                let key = super::find_key(&client, args.key.as_deref()).await?;
-                let mut reading =
-                    read::of_source(&mut source, collector.only(key.map(KeyChoice::Id)), period).await?;
-                name_keys(&client, &mut reading.found).await;
-                return Ok((reading, source.node_id()));
-            }
-            read::of_source(&mut source, collector, period).await?
-        }
-    };
-    match &args.key {
-        Some(key) if !reading.found.has_key => Err(wrong_argument(
+
+    if let Some(choice) = choices.iter().find(|choice| !reading.found.matched.contains(choice)) {
+        return Err(wrong_argument(
             "--key",
-            key,
-            "these files have nothing about it: check the name, or give its ID",
-        )),
-        _ => Ok((reading, None)),
+            &choice.to_string(),
+            "it matches no key: check the name, or give the ID",
+        ));
     }
+    Ok((reading, node_id))
+}
+
+/// Leaves only the patterns in `choices`. A name means the key that has it now, not a removed key of another customer.
+async fn collector_of_cluster(
+    client: &OperatorClient,
+    choices: &mut Vec<KeyChoice>,
+    period: Period,
+) -> Result<Collector, CliError> {
+    let mut only = Vec::new();
+    for choice in std::mem::take(choices) {
+        let text = choice.to_string();
+        if text.contains('*') {
+            choices.push(choice.clone());
+            only.push(choice);
+        } else {
+            only.extend(super::find_key(client, Some(&text)).await?.map(KeyChoice::Id));
+        }
+    }
+
+    // The records are also correct without this list, so a report needs no quorum.
+    let mut collector = Collector::new(period).only(only);
+    match client.list_keys().await {
+        Ok(answer) => answer.keys.iter().for_each(|key| collector.add_key(key)),
+        Err(_) => {
+            output::note("the guard cluster does not answer: old keys may lack their name and their chain")
+        }
+    }
+    Ok(collector)
 }
 
 /// Each configured guard node, with its status if it answers.
 pub(super) async fn nodes(client: &OperatorClient) -> BTreeMap<u64, Option<v1::NodeStatusResponse>> {
     let reports = client.node_status().await;
     reports.into_iter().map(|report| (report.node_id, report.status.ok())).collect()
-}
-
-/// Adds missing key names. If a key was added before the oldest record, only the cluster has its name. The report is
-/// also correct without these names, so it does not fail if the cluster does not answer.
-async fn name_keys(client: &OperatorClient, found: &mut Collected) {
-    let places = found.changes.iter_mut().map(|placed| &mut placed.place);
-    let places = places.chain(found.moves.iter_mut().map(|placed| &mut placed.place));
-    let places = places.chain(found.double_signs.iter_mut().map(|placed| &mut placed.place));
-    let keys = places.map(|place| (&place.key_id, &mut place.key_name));
-    let keys = keys.chain(found.uptime.iter_mut().map(|uptime| (&uptime.key_id, &mut uptime.key_name)));
-    let mut unnamed = keys.filter(|(id, name)| id.is_some() && name.is_none()).peekable();
-    if unnamed.peek().is_none() {
-        return;
-    }
-    let Ok(answer) = client.list_keys().await else {
-        output::note("the guard cluster does not answer: some keys are shown by their ID");
-        return;
-    };
-    let names: BTreeMap<String, String> =
-        answer.keys.into_iter().map(|key| (hex::encode(key.key_id), key.name)).collect();
-    for (id, name) in unnamed {
-        *name = id.as_ref().and_then(|id| names.get(id).cloned());
-    }
 }
 
 /// The error is the first evidence that records were changed.

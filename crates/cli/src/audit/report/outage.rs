@@ -1,13 +1,18 @@
 //! Joins the blocks that a key has lost into outages, and finds the cause of each among the events of its time. Pure.
+//!
+//! A cause began after the last good block, and before the first lost vote. It was recorded before the outage ended.
 
-use super::entry::Entry;
+use super::entry::{Entry, Move, MoveCause};
 use super::period::rfc3339;
 use interlock_core::witness::Outcome;
 use interlock_health::uptime::{Counts, Stretch};
 use serde::Serialize;
+use std::ops::RangeInclusive;
 
-/// A cause is recorded at most this long before the first lost block, or after the last. An alarm waits for 10 s.
-const MARGIN_MS: u64 = 15_000;
+/// A fault has lasted at most this long when an alarm or a failover records it.
+const DETECTION_MS: u64 = 15_000;
+/// The times of blocks are rounded down to seconds.
+const ROUNDING_MS: u64 = 1_000;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Outage {
@@ -17,61 +22,192 @@ pub(super) struct Outage {
     pub(super) to: String,
     /// How many of the blocks the validator spent in jail.
     pub(super) jailed: u64,
-    /// Null: nothing was recorded at that time.
+    /// For people. Null: nothing was recorded at that time.
     pub(super) cause: Option<String>,
+    pub(super) cause_kind: Option<CauseKind>,
 }
 
-/// What may have made a key miss blocks. The smallest explains most.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
-pub(super) enum Cause {
+/// The first one explains most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, derive_more::Display)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum CauseKind {
     #[display("signing was stopped, because another copy of the key signed")]
     Copy,
     #[display("signing was stopped by an operator")]
-    Stop,
-    #[display("{_0}")]
-    Alarm(String),
-    #[display("failover ({_0})")]
-    Failover(String),
-    #[display("votes were refused to keep the key safe")]
-    Refusal,
+    Stopped,
+    #[display("the guard cluster was lost, and was restored")]
+    Restored,
+    #[display("the validator was moving to Interlock")]
+    Added,
+    #[display("a drill")]
+    Drill,
+    #[display("a failover by an operator")]
+    Failover,
+    #[display("a fault")]
+    Alarm,
     #[display("the votes were signed, but did not reach the blocks")]
     Late,
+    #[display("a fault that led to a failover")]
+    HolderFault,
+    #[display("votes were refused to keep the key safe")]
+    Refused,
+}
+
+/// What may have made a key miss blocks.
+#[derive(Debug, Clone)]
+pub(super) struct Cause {
+    kind: CauseKind,
+    detail: Option<String>,
+    /// From its earliest possible start to its record.
+    span_ms: RangeInclusive<u64>,
 }
 
 impl Cause {
-    pub(super) fn of(entry: &Entry) -> Option<Self> {
-        match entry {
-            Entry::Change(change) if change.by.as_deref() == Some("witness") => Some(Self::Copy),
-            Entry::Change(change) => matches!(change.kind, "frozen" | "retired").then_some(Self::Stop),
-            Entry::Alarm(text) => Some(Self::Alarm(text.clone())),
-            Entry::Move(moved) => moved.reason.clone().map(Self::Failover),
-            Entry::Refusal(_) | Entry::DoubleSign { .. } => Some(Self::Refusal),
-            Entry::Repeats(..) | Entry::Routine => None,
+    pub(super) fn of(entry: &Entry, ms: u64) -> Option<Self> {
+        let (kind, detail) = match entry {
+            Entry::Change(change) => match change.kind {
+                "frozen" if change.by.as_deref() == Some("witness") => (CauseKind::Copy, None),
+                "frozen" | "retired" => (CauseKind::Stopped, None),
+                "added" => (CauseKind::Added, None),
+                _ => return None,
+            },
+            Entry::Alarm(text) => (CauseKind::Alarm, Some(text.clone())),
+            Entry::Move(Move { from: Some(_), cause, reason, .. }) => match cause {
+                MoveCause::Automatic => (CauseKind::HolderFault, reason.clone()),
+                MoveCause::Operator => (CauseKind::Failover, reason.clone()),
+                MoveCause::Drill => (CauseKind::Drill, None),
+                MoveCause::Free => return None,
+            },
+            Entry::Refusal(_) | Entry::DoubleSign { .. } => (CauseKind::Refused, None),
+            Entry::Move(_) | Entry::Repeats(..) | Entry::Routine => return None,
+        };
+
+        let since_ms = match kind {
+            // The old signer is stopped first.
+            CauseKind::Added => 0,
+            CauseKind::Alarm | CauseKind::HolderFault => ms.saturating_sub(DETECTION_MS),
+            _ => ms,
+        };
+        Some(Self { kind, detail, span_ms: since_ms..=ms })
+    }
+
+    /// The cluster was lost between its backup and its restore.
+    pub(super) fn restore(span_ms: RangeInclusive<u64>) -> Self {
+        Self { kind: CauseKind::Restored, detail: None, span_ms }
+    }
+
+    fn text(&self) -> String {
+        match &self.detail {
+            Some(detail) => format!("{} ({detail})", self.kind),
+            None => self.kind.to_string(),
         }
     }
 }
 
-/// `causes` has each with its time.
-pub(super) fn outages<'a>(
-    stretches: &[Stretch],
-    causes: impl Iterator<Item = (u64, &'a Cause)> + Clone,
-) -> Vec<Outage> {
+pub(super) fn outages(stretches: &[Stretch], causes: &[&Cause]) -> Vec<Outage> {
     let is_lost =
         |it: &Stretch| matches!(it.outcome, Some(Outcome::Missed | Outcome::NotIncluded | Outcome::Jailed));
-    let outage = |lost: &[Stretch]| {
-        let (first, last) = (lost.first().filter(|first| is_lost(first))?, lost.last()?);
-        // What happens late in a long outage did not cause it.
-        let until_ms = last.last_ms.min(first.first_ms.saturating_add(4 * MARGIN_MS));
-        let near = first.first_ms.saturating_sub(MARGIN_MS)..=until_ms.saturating_add(MARGIN_MS);
-        let recorded = causes.clone().filter(|(ms, _)| near.contains(ms)).map(|(_, cause)| cause).min();
-        let late = (first.outcome == Some(Outcome::NotIncluded)).then_some(&Cause::Late);
-        Some(Outage {
+    let mut outages = Vec::new();
+    let mut good_ms = 0;
+
+    let mut groups = stretches.chunk_by(|one, next| is_lost(one) && is_lost(next)).peekable();
+    while let Some(group) = groups.next() {
+        let (first, last) = (&group[0], &group[group.len() - 1]);
+        if !is_lost(first) {
+            good_ms = if first.outcome.is_some() { first.last_ms } else { good_ms };
+            continue;
+        }
+
+        let next_ms = groups.peek().map_or(last.last_ms, |next| next[0].first_ms);
+        let cause = cause_of(group, good_ms, next_ms, causes);
+        outages.push(Outage {
             heights: [first.heights.start, last.heights.end - 1],
             from: rfc3339(first.first_ms),
             to: rfc3339(last.last_ms),
-            jailed: Counts::of(lost).jailed,
-            cause: recorded.or(late).map(ToString::to_string),
-        })
+            jailed: Counts::of(group).jailed,
+            cause: cause.as_ref().map(Cause::text),
+            cause_kind: cause.map(|cause| cause.kind),
+        });
+    }
+    outages
+}
+
+/// `good_ms` and `next_ms` are the times of the blocks around the lost ones.
+fn cause_of(lost: &[Stretch], good_ms: u64, next_ms: u64, causes: &[&Cause]) -> Option<Cause> {
+    // The votes for a block give the next block its time.
+    let first = lost.first()?;
+    let first_vote_ms = match first.heights.end - first.heights.start {
+        1 => lost.get(1).map_or(next_ms, |second| second.first_ms),
+        count => first.first_ms + (first.last_ms - first.first_ms).div_ceil(count - 1),
     };
-    stretches.chunk_by(|one, next| is_lost(one) && is_lost(next)).filter_map(outage).collect()
+
+    let late = Cause { kind: CauseKind::Late, detail: None, span_ms: first_vote_ms..=first_vote_ms };
+    let recorded = causes.iter().copied().filter(|cause| {
+        *cause.span_ms.start() < first_vote_ms.saturating_add(ROUNDING_MS)
+            && (good_ms..next_ms.saturating_add(ROUNDING_MS)).contains(cause.span_ms.end())
+    });
+    let candidates = recorded.chain((first.outcome == Some(Outcome::NotIncluded)).then_some(&late));
+    candidates.min_by_key(|cause| cause.kind).cloned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::entry::Change;
+    use super::*;
+
+    /// A block every 5 s. The votes of the heights 20 to 39 are lost, the first one at 105 s.
+    fn kind_of(outcome: Outcome, causes: &[&Cause]) -> Option<CauseKind> {
+        let stretches =
+            [(0, Outcome::Signed), (20, outcome), (40, Outcome::Signed)].map(|(first, outcome)| Stretch {
+                heights: first..first + 20,
+                first_ms: first * 5_000,
+                last_ms: (first + 19) * 5_000,
+                outcome: Some(outcome),
+            });
+        outages(&stretches, causes)[0].cause_kind
+    }
+
+    fn change(kind: &'static str) -> Entry {
+        Entry::Change(Change { kind, by: None, reason: None, detail: None })
+    }
+
+    fn moved(cause: MoveCause) -> Entry {
+        Entry::Move(Move {
+            cause,
+            from: Some("a".into()),
+            to: "b".into(),
+            epoch: 2,
+            by: None,
+            reason: None,
+            fenced: None,
+        })
+    }
+
+    #[test]
+    fn an_event_is_a_cause_only_if_it_can_have_cost_the_first_vote() {
+        for (entry, kind, seconds) in [
+            (change("frozen"), CauseKind::Stopped, 95..=105),
+            (moved(MoveCause::Drill), CauseKind::Drill, 95..=105),
+            (moved(MoveCause::Operator), CauseKind::Failover, 95..=105),
+            (moved(MoveCause::Automatic), CauseKind::HolderFault, 95..=120),
+            (Entry::Alarm("down".into()), CauseKind::Alarm, 95..=120),
+            (change("added"), CauseKind::Added, 95..=200),
+        ] {
+            for second in 0..300 {
+                let found = kind_of(Outcome::Missed, &[&Cause::of(&entry, second * 1_000).unwrap()]);
+                assert_eq!(found, seconds.contains(&second).then_some(kind), "{entry:?} at {second} s");
+            }
+        }
+    }
+
+    #[test]
+    fn a_reaction_is_no_cause() {
+        let failover = Cause::of(&moved(MoveCause::Automatic), 110_000).unwrap();
+        assert_eq!(kind_of(Outcome::NotIncluded, &[&failover]), Some(CauseKind::Late));
+        assert_eq!(
+            kind_of(Outcome::Missed, &[&failover, &Cause::restore(0..=150_000)]),
+            Some(CauseKind::Restored)
+        );
+        assert_eq!(kind_of(Outcome::Missed, &[&Cause::restore(130_000..=150_000)]), None);
+    }
 }

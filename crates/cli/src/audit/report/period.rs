@@ -18,6 +18,12 @@ pub(super) struct Period {
 }
 
 impl Period {
+    /// With the days around it. Their blocks show whether heights are missing at its ends.
+    pub(super) fn with_margin(self) -> Self {
+        const MARGIN_MS: u64 = 3 * DAY_MS;
+        Self { from_ms: self.from_ms.saturating_sub(MARGIN_MS), to_ms: self.to_ms.saturating_add(MARGIN_MS) }
+    }
+
     /// Parses both ends. A date means its start in UTC. At the end of the period, the whole day is included.
     pub(super) fn parse(from: &str, to: &str) -> Result<Self, CliError> {
         let from_ms = parse_time_ms("--from", from)?;

@@ -9,7 +9,7 @@ use crate::audit::now_ms;
 use crate::audit::source::{Page, Source};
 use crate::audit::trail::{Holes, PageError, Trail};
 use crate::error::CliError;
-use interlock_core::events::HOUR_MS;
+use interlock_core::events::{Fact, HOUR_MS};
 use std::path::Path;
 
 /// Blocks reach the trail up to this long after their time: at the end of the first hour without a newer one.
@@ -79,13 +79,16 @@ async fn of_events(
     }
 
     let mut holes = Holes::default();
-    for (index, _) in outline.labels().filter(|(_, label)| label.touches(&period.range())) {
+    for (index, label) in outline.labels().filter(|(_, label)| label.touches(&period.with_margin().range())) {
         match trail.page(index).await {
             Ok(events) => events.iter().for_each(|(link, event)| collector.add_event(Some(*link), event)),
-            Err(error) => holes.add(outline, index, error),
+            Err(error) if label.touches(&period.range()) => holes.add(outline, index, error),
+            // Without the blocks around the period, its ends count as unknown.
+            Err(_) => {}
         }
     }
     trail.view.pending.iter().for_each(|event| collector.add_event(None, event));
+    find_identities(trail, &mut collector).await;
     holes.texts(PageError::Absent).into_iter().for_each(|text| collector.lacks(text));
     damage.extend(holes.texts(PageError::Damaged));
 
@@ -95,6 +98,20 @@ async fn of_events(
         comparison.count(*id, trail.agrees(*id, found.last_event.unwrap_or(outline.open.end)).await);
     }
     Ok(Reading { found, comparison, damage })
+}
+
+/// For a key that no cluster has described, only the event of its addition has the chain and the public key.
+async fn find_identities(trail: &Trail, collector: &mut Collector) {
+    for (index, _) in trail.view.outline.labels() {
+        if !collector.lacks_identity() {
+            return;
+        }
+        for (_, event) in trail.page(index).await.unwrap_or_default() {
+            if let Fact::Command(command, _) = &event.fact {
+                collector.identify(command);
+            }
+        }
+    }
 }
 
 pub(super) fn of_file(path: &Path, mut collector: Collector, period: Period) -> Result<Reading, CliError> {

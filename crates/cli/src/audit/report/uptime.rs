@@ -3,18 +3,16 @@
 use super::entry::Entry;
 use super::outage::{Cause, Outage, outages};
 use super::period::{Period, rfc3339};
-use interlock_core::events::DAY_MS;
 use interlock_core::witness::{Outcome, Run, Witnessed};
 use interlock_core::{Action, Command, Intent, KeyId, Rule, Verdict};
-use interlock_health::uptime::{Counts, Stretch, stretches};
+use interlock_health::uptime::{Counts, Duties, Stretch, UnseenTime};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Blocks have the times of other clocks. So a record this close to a gap belongs to it, and a shorter time without
-/// blocks at an end of the period is not a gap.
+/// Blocks have the times of other clocks. So a record this close to a gap belongs to it.
 const MARGIN_MS: u64 = 60_000;
 
-/// The outcomes, as the table shows them. `unknown` has only blocks between the first and the last one that was seen.
+/// The outcomes, as the table shows them. `unknown` has only blocks whose heights are known.
 pub(super) const OUTCOMES: [&str; 7] =
     ["signed", "missed", "not_included", "jailed", "foreign", "not_in_set", "unknown"];
 
@@ -22,9 +20,15 @@ pub(super) const OUTCOMES: [&str; 7] =
 pub(super) struct Uptime {
     pub(super) key_name: Option<String>,
     pub(super) key_id: Option<String>,
+    /// Null: neither the cluster nor these records have the key.
+    pub(super) chain_id: Option<String>,
+    /// As commits and explorers have it.
+    pub(super) validator_address: Option<String>,
     /// The number for each of [`OUTCOMES`].
     pub(super) blocks: BTreeMap<&'static str, u64>,
-    /// If all unknown blocks were missed. Null: the key had to sign none.
+    /// About how many blocks the gaps without heights have.
+    pub(super) unknown_estimated: u64,
+    /// If all unknown blocks, also the estimated ones, were missed. Null: the key had to sign none.
     pub(super) percent: Option<f64>,
     pub(super) percent_of_seen: Option<f64>,
     pub(super) gaps: Vec<Gap>,
@@ -59,14 +63,31 @@ struct Note {
 #[derive(Debug, Default)]
 pub(super) struct Uptimes {
     runs: BTreeMap<KeyId, Vec<Run>>,
+    /// They have signed in the period, so they are in the report also without a block.
+    signing: BTreeSet<KeyId>,
+    /// The chain ID and the address.
+    identities: BTreeMap<KeyId, (String, String)>,
     notes: Vec<(KeyId, Note)>,
+    pub(super) restores: Vec<Cause>,
     /// When each rule last had a note.
     refused_ms: BTreeMap<(KeyId, Rule), u64>,
     /// The keys that were added in the period. They had nothing to sign before.
     added_ms: BTreeMap<KeyId, u64>,
+    /// The keys that were retired or removed in the period.
+    ended_ms: BTreeMap<KeyId, u64>,
 }
 
 impl Uptimes {
+    pub(super) fn identify(&mut self, key: KeyId, chain_id: String, public_key: &[u8]) {
+        if let Some(address) = interlock_signer::comet_address(public_key) {
+            self.identities.insert(key, (chain_id, hex::encode_upper(address)));
+        }
+    }
+
+    pub(super) fn lacks_identity(&self) -> bool {
+        self.runs.keys().any(|key| !self.identities.contains_key(key))
+    }
+
     /// Takes any command, because one outside the period can have blocks inside it.
     pub(super) fn add_command(
         &mut self,
@@ -88,13 +109,12 @@ impl Uptimes {
 
     /// Without runs: the key has signed, so it must not be absent from the report.
     pub(super) fn add_runs(&mut self, period: Period, key: KeyId, runs: &[Run]) {
-        let mut inside = runs
-            .iter()
-            .filter(|run| run.first_ms() < period.to_ms && run.last_ms() >= period.from_ms)
-            .peekable();
-        if runs.is_empty() || inside.peek().is_some() {
-            self.runs.entry(key).or_default().extend(inside);
+        if runs.is_empty() {
+            self.signing.insert(key);
         }
+        let Period { from_ms, to_ms } = period.with_margin();
+        let near = runs.iter().filter(|run| run.first_ms() < to_ms && run.last_ms() >= from_ms);
+        self.runs.entry(key).or_default().extend(near);
     }
 
     /// Of refusals by one rule, it keeps one in each minute.
@@ -104,7 +124,13 @@ impl Uptimes {
             Entry::Refusal(rule) => Some(*rule),
             Entry::DoubleSign { .. } => Some(Rule::NoConflict),
             Entry::Change(change) if change.kind == "added" => {
-                self.added_ms.entry(key).or_insert(ms);
+                if self.ended_ms.remove(&key).is_none() {
+                    self.added_ms.entry(key).or_insert(ms);
+                }
+                None
+            }
+            Entry::Change(change) if matches!(change.kind, "retired" | "removed") => {
+                self.ended_ms.entry(key).or_insert(ms);
                 None
             }
             _ => None,
@@ -115,7 +141,7 @@ impl Uptimes {
             }
             self.refused_ms.insert((key, rule), ms);
         }
-        self.notes.push((key, Note { ms, text, cause: Cause::of(entry) }));
+        self.notes.push((key, Note { ms, text, cause: Cause::of(entry, ms) }));
     }
 
     /// `period` must not reach into the future.
@@ -124,34 +150,41 @@ impl Uptimes {
         for (key, note) in self.notes.into_iter().filter(|(key, _)| self.runs.contains_key(key)) {
             notes.entry(key).or_default().push(note);
         }
-        let count = |(key, runs)| {
-            let (stretches, notes) =
-                (stretches(runs, &period.range()), notes.remove(&key).unwrap_or_default());
-            let mut blocks: BTreeMap<_, u64> = OUTCOMES.map(|outcome| (outcome, 0)).into();
-            let mut days: BTreeMap<u64, Counts> = BTreeMap::new();
-            for stretch in &stretches {
-                *blocks.entry(label(stretch)).or_default() += stretch.heights.end - stretch.heights.start;
-                days.entry(stretch.first_ms / DAY_MS).or_default().add(stretch);
+
+        let mut uptimes = Vec::new();
+        for (key, runs) in self.runs {
+            let from_ms = self.added_ms.get(&key).copied().unwrap_or(period.from_ms);
+            let to_ms = self.ended_ms.get(&key).copied().unwrap_or(period.to_ms);
+            let duties = Duties::new(runs, &period.range(), &(from_ms..to_ms));
+            if duties.stretches.is_empty() && !self.signing.contains(&key) {
+                continue;
             }
 
-            let from_ms = self.added_ms.get(&key).copied().unwrap_or(period.from_ms);
-            let total = Counts::of(&stretches);
-            Uptime {
+            let mut blocks: BTreeMap<_, u64> = OUTCOMES.map(|outcome| (outcome, 0)).into();
+            for stretch in &duties.stretches {
+                *blocks.entry(label(stretch)).or_default() += stretch.heights.end - stretch.heights.start;
+            }
+            let notes = notes.remove(&key).unwrap_or_default();
+            let causes: Vec<&Cause> =
+                notes.iter().flat_map(|note| &note.cause).chain(&self.restores).collect();
+            let (chain_id, validator_address) = self.identities.get(&key).cloned().unzip();
+            let total = duties.total();
+            uptimes.push(Uptime {
                 key_name: names.get(&key).cloned(),
                 key_id: Some(key.to_string()),
+                chain_id,
+                validator_address,
                 blocks,
+                unknown_estimated: duties.estimated_blocks(),
                 percent: total.percent(),
                 percent_of_seen: total.percent_of_seen(),
-                gaps: gaps(Period { from_ms, ..period }, &stretches, &notes),
-                outages: outages(
-                    &stretches,
-                    notes.iter().filter_map(|note| Some((note.ms, note.cause.as_ref()?))),
-                ),
+                gaps: gaps(&duties, &notes),
+                outages: outages(&duties.stretches, &causes),
                 total,
-                days,
-            }
-        };
-        self.runs.into_iter().map(count).collect()
+                days: duties.days(),
+            });
+        }
+        uptimes
     }
 }
 
@@ -159,20 +192,17 @@ fn label(stretch: &Stretch) -> &'static str {
     stretch.outcome.map_or("unknown", Outcome::label)
 }
 
-fn gaps(period: Period, stretches: &[Stretch], notes: &[Note]) -> Vec<Gap> {
+fn gaps(duties: &Duties, notes: &[Note]) -> Vec<Gap> {
     let gap = |outcome, heights, from_ms: u64, to_ms: u64| {
         let near = from_ms.saturating_sub(MARGIN_MS)..=to_ms.saturating_add(MARGIN_MS);
         let notes = notes.iter().filter(|note| near.contains(&note.ms));
         let recorded = notes.map(|note| format!("{} {}", rfc3339(note.ms), note.text)).collect();
         Gap { outcome, heights, from: rfc3339(from_ms), to: rfc3339(to_ms), recorded }
     };
+    let unseen = |time: &UnseenTime| gap("unknown", None, time.ms.start, time.ms.end);
 
-    let mut gaps = Vec::new();
-    let first_ms = stretches.first().map(|first| first.first_ms);
-    if first_ms.is_none_or(|ms| ms > period.from_ms + MARGIN_MS) {
-        gaps.push(gap("unknown", None, period.from_ms, first_ms.unwrap_or(period.to_ms)));
-    }
-    for same in stretches.chunk_by(|one, next| one.outcome == next.outcome) {
+    let mut gaps: Vec<Gap> = duties.before.iter().map(unseen).collect();
+    for same in duties.stretches.chunk_by(|one, next| one.outcome == next.outcome) {
         let (first, last) = (&same[0], &same[same.len() - 1]);
         if first.outcome != Some(Outcome::Signed) {
             gaps.push(gap(
@@ -183,9 +213,7 @@ fn gaps(period: Period, stretches: &[Stretch], notes: &[Note]) -> Vec<Gap> {
             ));
         }
     }
-    if let Some(last) = stretches.last().filter(|last| last.last_ms + MARGIN_MS < period.to_ms) {
-        gaps.push(gap("unknown", None, last.last_ms, period.to_ms));
-    }
+    gaps.extend(duties.after.iter().map(unseen));
     gaps
 }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use interlock_core::witness::Block;
+use interlock_health::uptime::stretches;
 use sha2::{Digest as _, Sha256};
 
 const KEY: KeyId = KeyId([1; 32]);
@@ -40,14 +41,19 @@ fn the_uptime_equals_a_count_of_single_blocks() {
             let heights = first..first + [1, 5, 10, u64::from(dice[1] % 30) + 1][usize::from(dice[2] % 4)];
             let outcome = ALL[usize::from(dice[3] % 6)];
             uptimes.add_runs(period, KEY, &[run(heights.clone(), outcome)]);
-            for height in heights.filter(|height| period.contains(ms(*height))) {
+            for height in heights {
                 seen.insert(height, seen.get(&height).map_or(outcome, |known| outcome.max(*known)));
             }
         }
         let found = uptimes.finish(period, &BTreeMap::new()).remove(0);
         let ends = seen.keys().next().zip(seen.keys().next_back());
         let label = |height| (height, seen.get(&height).map_or("unknown", |outcome| outcome.label()));
-        let blocks: Vec<_> = ends.into_iter().flat_map(|(first, last)| *first..=*last).map(label).collect();
+        let blocks: Vec<_> = ends
+            .into_iter()
+            .flat_map(|(first, last)| *first..=*last)
+            .filter(|height| period.contains(ms(*height)))
+            .map(label)
+            .collect();
         let count = |label| blocks.iter().filter(|block| block.1 == label).count() as u64;
         assert_eq!(found.blocks, BTreeMap::from(OUTCOMES.map(|label| (label, count(label)))), "seed {seed}");
 
@@ -56,12 +62,12 @@ fn the_uptime_equals_a_count_of_single_blocks() {
         let listed: Vec<_> = found.gaps.iter().filter_map(|gap| Some((gap.outcome, gap.heights?))).collect();
         assert_eq!(listed, gaps, "seed {seed}");
         let unseen_ends = ends.map_or(1, |(first, last)| {
-            usize::from(ms(*first) - period.from_ms > MARGIN_MS)
-                + usize::from(period.to_ms - ms(*last) > MARGIN_MS)
+            usize::from(ms(*first).saturating_sub(period.from_ms) > MARGIN_MS)
+                + usize::from(period.to_ms.saturating_sub(ms(*last)) > MARGIN_MS)
         });
         assert_eq!(found.gaps.len() - listed.len(), unseen_ends, "seed {seed}");
 
-        let in_set = blocks.len() as u64 - count("not_in_set");
+        let in_set = blocks.len() as u64 - count("not_in_set") + found.unknown_estimated;
         let expected = ((count("signed") + count("foreign")) * 100_000).checked_div(in_set);
         let expected = expected.map(|it| format!("{}.{:03}", it / 1000, it % 1000));
         assert_eq!(found.percent.map(|percent| format!("{percent:.3}")), expected, "seed {seed}");
@@ -79,5 +85,36 @@ fn blocks_that_were_rolled_back_do_not_count() {
             Counts::of(&stretches(runs.into(), &period.range())),
             Counts { signed: 40, missed: 10, ..Counts::default() }
         );
+    }
+}
+
+/// The chain halts for an hour at some height. Some heights around an end of the period are not recorded.
+#[test]
+fn a_halt_is_no_gap_and_no_gap_makes_the_uptime_better() {
+    for seed in 0..=255 {
+        let dice = <[u8; 32]>::from(Sha256::digest([seed])).map(u64::from);
+        let time_ms = |height| ms(height) + if height > dice[0] { 3_600_000 } else { 0 };
+        let period = Period { from_ms: ms(dice[1]), to_ms: ms(300 + dice[2]) };
+        let lost = [0..0, dice[3]..dice[3] + dice[4], dice[3] + 9..600][usize::from(seed % 3)].clone();
+
+        let block = |height| Block {
+            height,
+            unix_seconds: (time_ms(height) / 1000).cast_signed(),
+            outcome: Outcome::Signed,
+        };
+        let mut uptimes = Uptimes::default();
+        uptimes.add_runs(period, KEY, &[]);
+        for heights in [0..dice[0] + 1, dice[0] + 1..600] {
+            let blocks: Vec<_> = heights.filter(|height| !lost.contains(height)).map(block).collect();
+            uptimes.add_runs(period, KEY, &Run::of(&blocks));
+        }
+
+        let found = uptimes.finish(period, &BTreeMap::new()).remove(0);
+        let count =
+            |heights: std::ops::Range<u64>| heights.filter(|it| period.contains(time_ms(*it))).count() as u64;
+        assert_eq!(found.total.signed, count(0..600) - count(lost.clone()), "seed {seed}");
+        assert!(found.gaps.is_empty() || !lost.is_empty(), "seed {seed}: {found:?}");
+        let tolerated = if lost.end == 600 { MARGIN_MS / ms(1) } else { 0 };
+        assert!(found.total.unknown + tolerated >= count(lost), "seed {seed}: {found:?}");
     }
 }

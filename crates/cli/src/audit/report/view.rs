@@ -17,7 +17,7 @@ const NOT_RECORDED: [NotRecorded; 3] = [
         find: "`certificates reloaded` in the log of each process; `interlock pki show --dir PKI` lists the certificates",
     },
     NotRecorded {
-        what: "drills whose reason does not contain the word `drill`",
+        what: "drills of older releases whose reason does not contain the word `drill`",
         find: "the failovers above with cause `operator`",
     },
     NotRecorded {
@@ -116,6 +116,13 @@ pub(super) fn render(view: &ReportView) -> String {
     for missing in &found.missing {
         text += &format!("INCOMPLETE: {missing}\n");
     }
+    text.extend(found.wrong_clock.iter().map(|problem| format!("WRONG CLOCK: {problem}\n")));
+    for key in &found.uptime {
+        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+        let [chain_id, address] =
+            [&key.chain_id, &key.validator_address].map(|it| it.as_deref().unwrap_or("unknown"));
+        text += &format!("{name}: chain {chain_id}, validator address {address}\n");
+    }
     section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
     section(&mut text, "Gaps in the uptime", gaps(&found.uptime));
     section(&mut text, "Changes", changes(&found.changes));
@@ -165,12 +172,16 @@ pub(super) fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
 fn uptime(keys: &[Uptime]) -> Option<String> {
     let line = |key: &Uptime| {
         let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
-        let percent = cell(key.percent_of_seen.map(|percent| format!("{percent:.3} %")));
+        let percent = cell(key.percent.map(|percent| format!("{percent:.3} %")));
         let [signed, missed, not_included, jailed, foreign, not_in_set, unknown] =
             OUTCOMES.map(|it| key.blocks[it].to_string());
         // At an end of the period, even the number of blocks can be unknown.
-        let more = if key.gaps.iter().any(|gap| gap.heights.is_none()) { ", and more" } else { "" };
-        [name, percent, signed, missed, not_included, jailed, foreign, not_in_set, unknown + more]
+        let more = match key.unknown_estimated {
+            0 if key.gaps.iter().all(|gap| gap.heights.is_some()) => String::new(),
+            0 => ", and more".to_owned(),
+            count => format!(", and about {count} more"),
+        };
+        [name, percent, signed, missed, not_included, jailed, foreign, not_in_set, unknown + &more]
     };
     let head =
         ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "JAILED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
@@ -197,7 +208,7 @@ fn moves(moves: &[Placed<Move>]) -> Option<String> {
         let why: Vec<String> = [what.reason.clone(), fenced].into_iter().flatten().collect();
         let [from, by] = [what.from.as_ref(), what.by.as_ref()].map(cell);
         let time = cell(place.applied_at.as_ref());
-        [time, key(place), what.cause.to_owned(), from, what.to.clone(), by, why.join("; ")]
+        [time, key(place), what.cause.to_string(), from, what.to.clone(), by, why.join("; ")]
     };
     rows(["TIME", "KEY", "CAUSE", "FROM", "TO", "BY", "REASON"], moves.iter().map(line))
 }
