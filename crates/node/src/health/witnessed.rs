@@ -17,6 +17,8 @@ use tokio::sync::broadcast::error::RecvError;
 const BLOCKS_KEPT: usize = 1_500;
 /// Most blocks of a key that the recorder takes at once. Witnesses send the others again.
 const NOTE_BLOCKS_MAX: usize = 256;
+/// The heights that are shown come from this many blocks. So a false height does not stay long.
+const NEWEST_BLOCKS: usize = 256;
 const HEIGHTS_SHOWN: u64 = 100;
 /// A witness reports at least every 3 s. After this time, what it said about the present no longer counts.
 const VIEW_LASTS: Duration = Duration::from_secs(10);
@@ -90,8 +92,13 @@ impl WitnessedKey {
     pub(crate) fn add_blocks(&mut self, blocks: &[Block]) -> Vec<Block> {
         let mut unrecorded = Vec::new();
         for block in blocks {
-            match self.blocks.iter_mut().rev().find(|(known, _)| known.height == block.height) {
-                Some((known, is_recorded)) => {
+            // After a deep rollback, a block is new. So it pushes the old heights out of the view.
+            let same = self.blocks.iter_mut().rev().enumerate().find(|(age, (known, _))| {
+                known.height == block.height
+                    && (*age < NEWEST_BLOCKS || known.unix_seconds == block.unix_seconds)
+            });
+            match same {
+                Some((_, (known, is_recorded))) => {
                     if block.replaces(known) {
                         (*known, *is_recorded) = (*block, false);
                     }
@@ -204,7 +211,7 @@ pub(super) fn chain_facts(
     now: Instant,
 ) -> Option<ChainFacts> {
     let reported =
-        witnessed.iter().flat_map(|it| it.blocks.iter().rev().take(NOTE_BLOCKS_MAX)).map(|(block, _)| block);
+        witnessed.iter().flat_map(|it| it.blocks.iter().rev().take(NEWEST_BLOCKS)).map(|(block, _)| block);
     let mut blocks: Vec<Block> = logged.iter().flat_map(|it| &it.recent).chain(reported).copied().collect();
     blocks.sort_by_key(|block| block.height);
     blocks.dedup_by(|block, kept| {

@@ -71,7 +71,7 @@ async fn of_events(
     let outline = &trail.view.outline;
     let mut damage = Vec::new();
     if let Some(began_ms) = outline.began_ms.filter(|ms| outline.has_earlier_keys && period.from_ms < *ms) {
-        if outline.inherited == 0 {
+        if outline.inherited == 0 && !source.is_limited() {
             collector.records_end_at(outline.log_indexes.start);
             damage = source.read(0..outline.log_indexes.start, add_page(&mut collector)).await?;
         }
