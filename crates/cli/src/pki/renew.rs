@@ -46,7 +46,7 @@ pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
             view.certificate,
             output::cell(view.owner.as_ref())
         ));
-        output::note(&format!("the old certificate is still valid; it is now {kept}"));
+        output::note(&format!("the old certificate is now {kept}; a renewal does not revoke it"));
     }
     output::show(args.output, &view, |_| String::new())
 }
