@@ -3,6 +3,9 @@ certificates:
   issuer: {name: interlock}
   # ca.pem with its revocation lists.
   caSecret: interlock-ca-file
+  # A team that sees only its own keys.
+  teams:
+    - {name: juno, role: viewer, keys: ["juno*"]}
 
 monitoring:
   # openssl rand -hex 16 > token; kubectl create secret generic interlock-metrics --from-file=token

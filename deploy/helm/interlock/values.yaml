@@ -27,6 +27,9 @@ certificates:
     kind: Issuer
   # Secret with ca.pem, in place of the CA in the other Secrets. Revocation lists need it with cert-manager.
   caSecret: ""
+  # Certificates that are limited to keys, from the issuer. Each is in the Secret RELEASE-ROLE-NAME.
+  # - {name: juno, role: operator, keys: ["juno*"]}
+  teams: []
 
 guard:
   # All guard nodes of the guard cluster: one, three or five. Never use an ID again.
@@ -40,6 +43,8 @@ guard:
     - id: 3
   # IDs of the nodes that run in this Kubernetes cluster. Default: all.
   here: []
+  # true: this release runs only signers. Each of `nodes` needs a host, and `clusterId` is not needed.
+  external: false
   # More sections of node.toml, such as timing: {heartbeat_interval_ms: 120}.
   config: {}
   # Secrets whose files are in /run/interlock/secrets, for example for config.webhook.token_file.
@@ -60,7 +65,7 @@ guard:
 
 # Each signer has a name, and the settings below `signerDefaults`.
 #   config:  signer.toml without state_dir, tls, listen and guard, which the chart writes. For split keys, it also
-#            writes the cosigners of this release: `cosigner` is for those of other clusters
+#            writes the cosigners of this release: `cosigner`, of a key or of the signer, is for those of others
 #   secrets: Secrets whose files are in /run/interlock/secrets, such as key files. A signer with a share needs its own
 signers: []
 # - name: alpha

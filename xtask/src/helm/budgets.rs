@@ -14,7 +14,7 @@ use crate::Outcome;
 pub(super) const REFUSABLE: &str =
     r#"guard.pod.priorityClassName="refusable",signerDefaults.pod.priorityClassName="refusable""#;
 /// An example, settings, and the `minAvailable` of guard nodes and signers, if they have a budget.
-const BUDGETS: [(&str, &str, &[u8]); 8] = [
+const BUDGETS: [(&str, &str, &[u8]); 10] = [
     ("cosmos.yaml", r#"guard.nodes=[{"id":1}]"#, &[1]),
     ("cosmos.yaml", r#"guard.nodes=[{"id":1},{"id":2}],signers=[]"#, &[2]),
     ("cosmos.yaml", r#"guard.nodes=[{"id":1},{"id":2},{"id":3},{"id":4,"joins":true}]"#, &[3, 1]),
@@ -23,6 +23,8 @@ const BUDGETS: [(&str, &str, &[u8]); 8] = [
     ("three-clusters.yaml", "guard.here=[1,2]", &[1]),
     ("split.yaml", "guard.here=[]", &[2, 2]),
     ("split.yaml", "signers[0].config.key[0].store.threshold=3", &[2, 3]),
+    ("team.yaml", "guard.here=[]", &[4]),
+    ("team.yaml", "signers[4].config.key[1].store.threshold=3", &[5]),
 ];
 
 pub(super) fn check(programs: &Path) -> Outcome<()> {

@@ -19,7 +19,7 @@ pub(super) const DEADLINE: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(300);
 const ZONES: [&str; 3] = ["a", "b", "c"];
 /// Guard nodes and signers of all trials need a disk in each zone.
-const DISKS_PER_ZONE: usize = 10;
+const DISKS_PER_ZONE: usize = 16;
 /// What reacts to our objects. The others would only find that no machine answers.
 const CONTROLLERS: &str = "statefulset-controller,persistentvolume-binder-controller,disruption-controller,\
                            endpointslice-controller,garbage-collector-controller";

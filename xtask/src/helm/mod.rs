@@ -9,6 +9,7 @@ mod keys;
 mod pod;
 mod software;
 mod split;
+mod team;
 mod trial;
 mod validators;
 mod values;
@@ -49,6 +50,8 @@ fn pods(programs: &Path, interlock: &Path, home: &Path) -> Outcome<Option<String
     keys::cometbft((&cluster, &lab, interlock), home)?;
     keys::ethereum((&cluster, &lab, interlock), home)?;
     split::run((&cluster, &lab, interlock), home)?;
+    team::run((&cluster, &lab, interlock), home)?;
+    team::check_certificate(programs, interlock)?;
     keys::tezos((&cluster, &lab, interlock), home)?;
     Ok(missing)
 }

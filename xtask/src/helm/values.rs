@@ -13,9 +13,10 @@ use super::{CHART, EXAMPLES};
 use crate::{Outcome, workspace_root};
 
 /// Each set of examples, as an operator would use them.
-const SETS: [&[&str]; 8] = [
+const SETS: [&[&str]; 9] = [
     &["cosmos.yaml"],
     &["split.yaml"],
+    &["team.yaml"],
     &["tezos.yaml"],
     &["three-clusters.yaml", "split-three-clusters.yaml"],
     &["ethereum.yaml"],
@@ -73,6 +74,19 @@ const WRONG_TEZOS: [(&str, &str); 6] = [
     (r#"signers[1].config.key[0].name="Baker""#, "would have the same Service"),
     (r#"signers[0].config.cosigner=[{"name":"beta","address":"b:7405"}]"#, "only for split keys"),
 ];
+/// The same for `team.yaml`.
+const WRONG_TEAM: [(&str, &str); 7] = [
+    ("guard.here=[1]", "this release runs no guard node"),
+    (r#"guard.nodes=[{"id":1}]"#, "node 1 needs a host"),
+    (
+        r#"signers[4].config.key[1].cosigner=[{"name":"far","address":"far:7405"}]"#,
+        "osmosis has threshold 2 and 4",
+    ),
+    (r#"signers[0].config.key[0].cosigner=[],signers[0].config.key[0].store.kind="vault""#, "is not split"),
+    (r#"certificates.teams=[{"name":"a","role":"operator","keys":["a"]}]"#, "needs certificates.issuer"),
+    (r#"certificates.teams=[{"name":"a","role":"operator","keys":[]}]"#, "'/certificates/teams/0/keys'"),
+    (r#"certificates.teams=[{"name":"a","role":"backup","keys":["a"]}]"#, "'/certificates/teams/0/role'"),
+];
 /// Files of the chart that are links to their only source.
 const LINKS: [(&str, &str); 3] = [
     ("alerts.yml", "deploy/prometheus/alerts.yml"),
@@ -118,9 +132,12 @@ pub(super) fn check(programs: &Path) -> Outcome<()> {
     for examples in SETS {
         run(programs, &["lint", "--strict", &chart], &select(examples))?;
     }
-    for (example, wrong) in
-        [("cosmos.yaml", &WRONG[..]), ("split.yaml", &WRONG_SPLIT), ("tezos.yaml", &WRONG_TEZOS)]
-    {
+    for (example, wrong) in [
+        ("cosmos.yaml", &WRONG[..]),
+        ("split.yaml", &WRONG_SPLIT),
+        ("tezos.yaml", &WRONG_TEZOS),
+        ("team.yaml", &WRONG_TEAM),
+    ] {
         for (setting, expected) in wrong {
             match render(programs, &[example], setting) {
                 Ok(_) => return Err(format!("the chart accepts {setting}").into()),

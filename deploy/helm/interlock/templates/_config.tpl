@@ -61,6 +61,17 @@ metrics: {token_file: /run/interlock/metrics/token}
 {{- end }}
 {{- end -}}
 
+{{/* The IDs of the guard nodes that this release runs, in JSON. */}}
+{{- define "interlock.guard.here" -}}
+{{- $ids := list -}}
+{{- if not .Values.guard.external -}}
+{{- range .Values.guard.nodes }}{{ $ids = append $ids .id }}{{ end -}}
+{{- else if .Values.guard.here -}}
+{{- fail "guard.here: with guard.external, this release runs no guard node: remove one of the two" -}}
+{{- end -}}
+{{ .Values.guard.here | default $ids | toJson }}
+{{- end -}}
+
 {{/* Where signers, operators and other guard nodes reach a guard node. */}}
 {{- define "interlock.guard.host" -}}
 {{ .node.host | default (printf "%s-guard-%v.%s.svc" .root.Release.Name .node.id .root.Release.Namespace) }}
@@ -109,12 +120,19 @@ metrics: {token_file: /run/interlock/metrics/token}
 {{- if $own.tezos -}}
 {{- $_ := set $config "tezos" (dict "listen" ($own.tezos.listen | default (printf "%s:6732" $root.Values.listen))) -}}
 {{- end -}}
+{{- $byKey := include "interlock.cosigners" . | fromJson -}}
+{{- /* Older images know only one list for all keys. */ -}}
+{{- $isOneList := eq (values $byKey | uniq | len) 1 -}}
+{{- $_ := unset $own "cosigner" -}}
+{{- range $key := $own.key -}}
+{{- $_ := unset $key "cosigner" -}}
 {{- $cosigners := list -}}
-{{- range $name, $address := include "interlock.cosigners" . | fromJson -}}
+{{- range $name, $address := get $byKey $key.name | default dict -}}
 {{- $cosigners = append $cosigners (dict "name" $name "address" $address) -}}
 {{- end -}}
-{{- if $cosigners -}}
-{{- $_ := set $own "cosigner" $cosigners -}}
+{{- if $cosigners }}{{ $_ := set ($isOneList | ternary $own $key) "cosigner" $cosigners }}{{ end -}}
+{{- end -}}
+{{- if $byKey -}}
 {{- $_ := set $config.listen "cosigners" (dig "listen" "cosigners" (printf "%s:7405" $root.Values.listen) $own) -}}
 {{- end -}}
 {{- include "interlock.toml" (merge $config $own) }}

@@ -9,24 +9,38 @@
 {{ toJson $thresholds }}
 {{- end -}}
 
-{{/* The address of each cosigner of `.signer`: the signers of this release with a share of its keys, and those that it names. */}}
+{{/*
+For each split key of `.signer`, the address of each cosigner: the signers of this release with a share of that key, and
+those that the key names. If it names none, those that the signer names.
+*/}}
 {{- define "interlock.cosigners" -}}
 {{- $release := .root.Release -}}
-{{- $own := include "interlock.splitKeys" .signer | fromJson -}}
+{{- $split := include "interlock.splitKeys" .signer | fromJson -}}
+{{- $byKey := dict -}}
+{{- $all := dict -}}
+{{- $hasOwnLists := false -}}
+{{- range $key := .signer.config.key -}}
+{{- if hasKey $split $key.name -}}
 {{- $addresses := dict -}}
-{{- range $other := .root.Values.signers -}}
-{{- range $key, $_ := include "interlock.splitKeys" $other | fromJson -}}
-{{- if and (hasKey $own $key) (ne $other.name $.signer.name) -}}
+{{- range $other := $.root.Values.signers -}}
+{{- range $other.config.key -}}
+{{- if and (eq .name $key.name) (eq (dig "store" "kind" "" .) "share") -}}
 {{- $host := printf "%s-signer-%s-0.%s-signers.%s.svc" $release.Name $other.name $release.Name $release.Namespace -}}
 {{- $_ := set $addresses $other.name (printf "%s:7405" $host) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- range $key.cosigner | default $.signer.config.cosigner }}{{ $_ := set $addresses .name .address }}{{ end -}}
 {{- /* So all signers can have the same list. */ -}}
-{{- range .signer.config.cosigner -}}
-{{- if ne .name $.signer.name }}{{ $_ := set $addresses .name .address }}{{ end -}}
+{{- $_ := set $byKey $key.name (unset $addresses $.signer.name) -}}
+{{- $all = merge $all $addresses -}}
+{{- if hasKey $key "cosigner" }}{{ $hasOwnLists = true }}{{ end -}}
 {{- end -}}
-{{ toJson $addresses }}
+{{- end -}}
+{{- /* If one list fits each threshold, all keys have it: values may leave out a share that is not deployed. */ -}}
+{{- range $split }}{{ if le (mul 2 .) (len $all | add1) }}{{ $hasOwnLists = true }}{{ end }}{{ end -}}
+{{- if not $hasOwnLists }}{{ range $key, $_ := $split }}{{ $_ := set $byKey $key $all }}{{ end }}{{ end -}}
+{{ toJson $byKey }}
 {{- end -}}
 
 {{/* The name of each Tezos key of a signer, by its form in the names of Kubernetes. */}}
@@ -60,10 +74,16 @@
 {{- $root := .root -}}
 {{- $name := .signer.name -}}
 {{- $split := include "interlock.splitKeys" .signer | fromJson -}}
-{{- $count := include "interlock.cosigners" . | fromJson | len | add1 -}}
+{{- $cosigners := include "interlock.cosigners" . | fromJson -}}
+{{- range .signer.config.key -}}
+{{- if and (hasKey . "cosigner") (not (hasKey $split .name)) -}}
+{{- fail (printf "signer %s: key %s has cosigners, but is not split: remove them, or set store.kind: share" $name .name) -}}
+{{- end -}}
+{{- end -}}
 {{- range $key, $threshold := $split -}}
+{{- $count := get $cosigners $key | len | add1 -}}
 {{- if or (eq $count 1) (gt (int $threshold) $count) (le (mul 2 $threshold) $count) -}}
-{{- fail (printf "signer %s: key %s has threshold %v and %d signers: it needs two signers or more, and a threshold of more than half of them. Name signers of other clusters in config.cosigner" $name $key $threshold $count) -}}
+{{- fail (printf "signer %s: key %s has threshold %v and %d signers: it needs two signers or more, and a threshold of more than half of them. Name signers of other releases in the cosigner list of the key, or in config.cosigner" $name $key $threshold $count) -}}
 {{- end -}}
 {{- end -}}
 {{- if $split -}}

@@ -6,13 +6,15 @@ StatefulSets that have a pod now, so each evicted pod would allow the next evict
 pkg/controller/disruption). A pod must not be in two budgets: Kubernetes would never evict it.
 */ -}}
 {{- $nodes := len .Values.guard.nodes -}}
-{{- $here := .Values.guard.here | default .Values.guard.nodes | uniq | len -}}
+{{- $here := include "interlock.guard.here" $ | fromJsonArray | uniq | len -}}
 {{- /* Of two guard nodes, the quorum needs both. */ -}}
 {{- $needed := dict "guard" (eq $nodes 2 | ternary $here (sub $here 1)) -}}
 {{- $spare := 1 -}}
 {{- range $signer := .Values.signers -}}
-{{- $count := include "interlock.cosigners" (dict "root" $ "signer" $signer) | fromJson | len | add1 -}}
-{{- range include "interlock.splitKeys" $signer | fromJson }}{{ $spare = min $spare (sub $count .) }}{{ end -}}
+{{- $cosigners := include "interlock.cosigners" (dict "root" $ "signer" $signer) | fromJson -}}
+{{- range $key, $threshold := include "interlock.splitKeys" $signer | fromJson -}}
+{{- $spare = min $spare (sub (get $cosigners $key | len | add1) $threshold) -}}
+{{- end -}}
 {{- end -}}
 {{- $_ := set $needed "signer" (sub (len .Values.signers) $spare) -}}
 {{- range $component, $pods := $needed }}

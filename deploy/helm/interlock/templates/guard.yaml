@@ -3,12 +3,12 @@
 {{- range .Values.guard.nodes }}{{ $ids = append $ids (int .id) }}{{ end -}}
 {{- if ne (len $ids) (len (uniq $ids)) }}{{ fail "guard.nodes: an ID is repeated: each guard node needs its own ID" }}{{ end -}}
 {{- $here := list -}}
-{{- range .Values.guard.here | default $ids }}{{ $here = append $here (int .) }}{{ end -}}
+{{- range include "interlock.guard.here" $ | fromJsonArray }}{{ $here = append $here (int .) }}{{ end -}}
 {{- range $here }}{{ if not (has . $ids) }}{{ fail (printf "guard.here: node %v is not in guard.nodes" .) }}{{ end }}{{ end -}}
-{{- if not .Values.clusterId }}{{ fail "clusterId is missing: copy cluster_id from a node.toml of `interlock setup`" }}{{ end -}}
+{{- if and $here (not .Values.clusterId) }}{{ fail "clusterId is missing: copy cluster_id from a node.toml of `interlock setup`" }}{{ end -}}
 {{- range $node := .Values.guard.nodes }}
 {{- if and (not $node.host) (ne (len $here) (len $ids)) }}
-{{- fail (printf "guard.nodes: node %v needs a host, because some guard nodes run in other clusters" (int $node.id)) }}
+{{- fail (printf "guard.nodes: node %v needs a host, because some guard nodes run in other clusters or releases" (int $node.id)) }}
 {{- end }}
 {{- if has (int $node.id) $here }}
 {{- $id := int $node.id }}
