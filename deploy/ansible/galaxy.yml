@@ -16,6 +16,7 @@ build_ignore:
   - try
   - cluster
   - cluster/*
+  - "*.secrets"
   - "*.key"
   - "*.pem"
   - "*.toml"

@@ -4,4 +4,4 @@
     state: restarted
     daemon_reload: true
   # A signer that is not enrolled cannot start.
-  when: interlock_service | bool and (interlock_part != 'signer' or watermarks.matched > 0)
+  when: interlock_service | bool and (interlock_part != 'signer' or watermarks.matched | default(0) > 0)

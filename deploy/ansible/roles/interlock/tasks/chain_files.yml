@@ -4,7 +4,8 @@
   ansible.builtin.shell:
     cmd: |
       set -eu
-      apply() { interlock apply keys.toml --signer "$SIGNER" --chain-dir "$@"; }
+      umask 022
+      apply() { interlock apply "$KEYS" --signer "$SIGNER" --chain-dir "$@"; }
       apply chains --check >/dev/null 2>&1 && exit 0
       if [ -n "$CHECK" ]; then
           trap 'rm -rf chains.next signer.next.toml' EXIT
@@ -18,6 +19,7 @@
       apply chains
     chdir: /etc/interlock
   environment:
+    KEYS: "{{ interlock_keys_copy }}"
     SIGNER: "{{ inventory_hostname }}"
     CONFIG: "{{ interlock_config }}"
     CHECK: "{{ '' if watermarks.matched == 0 or interlock_signer_has_credentials | bool else interlock_check }}"

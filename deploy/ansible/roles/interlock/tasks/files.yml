@@ -22,15 +22,17 @@
     group: "{{ interlock_owner }}"
     mode: preserve
     force: false
-  loop: "{{ query('fileglob', interlock_cluster ~ '/' ~ interlock_share ~ '/*.pem', interlock_cluster ~ '/' ~ interlock_share ~ '/*.key') }}"
+  loop: "{{ query('fileglob', *interlock_certificates) }}"
   notify: "{{ interlock_handler }}"
 
 - name: Copy the configuration
   ansible.builtin.copy:
-    src: "{{ interlock_cluster }}/{{ interlock_share }}/{{ interlock_part }}.toml"
+    src: "{{ omit if interlock_is_listed else interlock_source ~ '/' ~ interlock_part ~ '.toml' }}"
+    content: "{{ interlock_config_text | default(omit) }}"
     dest: "{{ interlock_config }}"
     owner: "{{ interlock_owner }}"
     group: "{{ interlock_owner }}"
-    mode: preserve
+    mode: "{{ '0644' if interlock_is_listed else 'preserve' }}"
+  when: interlock_owns_config | default(true)
   register: configuration
   notify: "{{ interlock_handler }}"

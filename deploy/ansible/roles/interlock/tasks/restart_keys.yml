@@ -4,10 +4,11 @@
   ansible.builtin.shell:
     cmd: |
       set -eu
+      umask 022
       others() { find "$1" -name '*.toml' -exec grep -Eq '^protocol = "(tezos|generic)"' {} \; -execdir sha256sum {} \; | sort; }
       rm -rf chains.next
       cp -a chains chains.next
-      interlock apply keys.toml --signer "$SIGNER" --chain-dir chains.next >/dev/null
+      interlock apply "$KEYS" --signer "$SIGNER" --chain-dir chains.next >/dev/null
       if [ "$(others chains)" = "$(others chains.next)" ]; then
           rm -r chains.next
           exit 0
@@ -24,6 +25,7 @@
       done
     chdir: /etc/interlock
   environment:
+    KEYS: "{{ interlock_keys_copy }}"
     SIGNER: "{{ inventory_hostname }}"
     CONFIG: "{{ interlock_config }}"
   register: other_keys

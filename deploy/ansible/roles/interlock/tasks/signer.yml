@@ -22,7 +22,9 @@
     - name: See that the signer reads chain files
       ansible.builtin.assert:
         that: interlock_signer_toml is search('(?m)^chain_dir *= *.chains. *(#|$)')
-        fail_msg: Write chain_dir = "chains" into the first line of {{ interlock_cluster }}/{{ interlock_share }}/signer.toml.
+        fail_msg: >-
+          Write chain_dir = "chains" into the first line of
+          {{ interlock_config if interlock_is_listed else interlock_source ~ '/signer.toml' }}.
         quiet: true
 
     - name: Create the directory for chain files
@@ -31,10 +33,17 @@
         state: directory
         mode: "0755"
 
+    - name: Create the directory for the keys files of teams
+      ansible.builtin.file:
+        path: "{{ interlock_keys_copy | dirname }}"
+        state: directory
+        mode: "0755"
+      when: interlock_is_listed
+
     - name: Copy the keys file
       ansible.builtin.copy:
         src: "{{ interlock_keys }}"
-        dest: /etc/interlock/keys.toml
+        dest: "{{ interlock_keys_copy }}"
         mode: "0644"
 
     - name: Change the keys that a reload cannot change
