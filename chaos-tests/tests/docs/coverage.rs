@@ -36,7 +36,7 @@ fn each_command_of_the_pages_is_run_or_listed() {
         let is_walked = super::PAGES
             .iter()
             .chain([&super::FIRST, &super::three_machines::PAGE, &super::own_signer::PAGE])
-            .chain([&super::many_chains::PAGE])
+            .chain([&super::many_chains::PAGE, &super::teams::PAGE])
             .any(|page| name.strip_prefix("docs/") == page.split('#').next());
         assert_eq!(
             !super::page::blocks(&text).is_empty(),

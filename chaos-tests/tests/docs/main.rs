@@ -17,6 +17,7 @@ mod real_chain;
 mod replace;
 mod standins;
 mod steps;
+mod teams;
 mod three_machines;
 mod validators;
 

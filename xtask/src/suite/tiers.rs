@@ -27,6 +27,7 @@ const MACHINE: usize = 6;
 /// this order, so that no long one runs alone at the end.
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
+    ("chaos-tests/docs teams::", Tier::Full, MACHINE),
     ("chaos-tests/docs fleet::eighty_keys", Tier::Full, MACHINE),
     ("chaos-tests/docs many_chains::", Tier::Full, CLUSTER),
     ("chaos/run each_", Tier::Full, MACHINE),
