@@ -1,7 +1,7 @@
 //! Decides when a session sends a heartbeat, and what it contains.
 //!
 //! Each message wakes a process, which costs more than the work for it. So a guard node that follows a leader gets
-//! fewer heartbeats, and most heartbeats ask for no answer.
+//! fewer heartbeats, and so does the leader from a standby. Most heartbeats ask for no answer.
 
 use crate::key_health::{KeyHealth, first_token_end};
 use interlock_health::{REPORT_KEYS_MAX, SignerReport};
@@ -35,6 +35,8 @@ pub(crate) struct Heartbeats {
     sent_at: Instant,
     /// The longest pause that the node allows. Zero: it needs all changes immediately.
     rest: Duration,
+    /// The same while there is no news.
+    idle: Duration,
     needs_signatures: bool,
     /// The last heartbeat had several keys.
     is_busy: bool,
@@ -61,6 +63,7 @@ impl Heartbeats {
             sequence: 0,
             sent_at: now,
             rest: Duration::ZERO,
+            idle: Duration::ZERO,
             needs_signatures: true,
             is_busy: false,
             reported: Vec::new(),
@@ -75,6 +78,7 @@ impl Heartbeats {
             self.changes.mark_changed();
         }
         self.rest = Duration::from_millis(ack.rest_ms).min(REST_MAX);
+        self.idle = Duration::from_millis(ack.idle_ms);
         self.needs_signatures = !ack.needs_no_signatures;
     }
 
@@ -90,6 +94,22 @@ impl Heartbeats {
     /// Whether the next heartbeat can wait for this long.
     pub(crate) fn can_wait(&self, time: Duration) -> bool {
         self.sent_at.elapsed() + time < self.rest && !self.has_urgent_news()
+    }
+
+    /// Whether there is no news, and the node needs no sign of life for this long.
+    pub(crate) fn can_idle(&self, time: Duration) -> bool {
+        self.sent_at.elapsed() + time < self.idle && !self.has_news()
+    }
+
+    /// A follower that passes on no signatures needs only each new height. That shows which standbys are ready.
+    fn has_news(&self) -> bool {
+        if self.has_urgent_news() || !self.trials.is_empty() || self.report.has_changed().unwrap_or(false) {
+            return true;
+        }
+
+        let height = |key: &KeyHealth| key.asked.map(|at| at.height);
+        let differs = || self.health.borrow().iter().map(height).ne(self.reported.iter().map(height));
+        self.health.has_changed().unwrap_or(false) && (self.needs_signatures || differs())
     }
 
     /// Whether the node needs a change before the next regular heartbeat.
@@ -201,6 +221,45 @@ mod tests {
             }
             assert_eq!(heartbeats.sequence - first, expected, "{rest_ms} ms");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_heartbeats_without_news_are_left_out_and_only_as_many_as_the_node_allows() {
+        let (health, report) = (watch::Sender::new(vec![KeyHealth::fresh(KEY)]), watch::Sender::default());
+        let mut heartbeats = Heartbeats::new(health.subscribe(), report.subscribe());
+        let interval = Duration::from_millis(100);
+        for (idle_ms, expected) in [(0, 90), (350, 30), (950, 10)] {
+            heartbeats.record_ack(&v1::HeartbeatAck { idle_ms, ..Default::default() });
+            let first = heartbeats.next().sequence;
+            for _ in 0..90 {
+                tokio::time::advance(interval).await;
+                if !heartbeats.can_idle(interval) {
+                    heartbeats.next();
+                }
+            }
+            assert_eq!(heartbeats.sequence - first, expected, "{idle_ms} ms");
+        }
+
+        for (rest_ms, needs_no_signatures) in [(0, false), (250, false), (250, true)] {
+            heartbeats.record_ack(&v1::HeartbeatAck {
+                rest_ms,
+                idle_ms: 950,
+                needs_no_signatures,
+                ..Default::default()
+            });
+            for (changed, can_idle) in [
+                (KeyHealth { asked: AT, ..KeyHealth::fresh(KEY) }, false),
+                (KeyHealth { fit: false, ..KeyHealth::fresh(KEY) }, false),
+                (KeyHealth { signed: AT, ..KeyHealth::fresh(KEY) }, needs_no_signatures),
+            ] {
+                health.send_replace(vec![KeyHealth::fresh(KEY)]);
+                heartbeats.next();
+                health.send_replace(vec![changed.clone()]);
+                assert_eq!(heartbeats.can_idle(interval), can_idle, "{rest_ms} ms, {changed:?}");
+            }
+        }
+        report.send_modify(|report| report.disk_failed = true);
+        assert!(!heartbeats.can_idle(interval));
     }
 
     #[test]

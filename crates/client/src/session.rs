@@ -33,6 +33,9 @@ const REDIAL_MAX: Duration = Duration::from_millis(1_000);
 const OUTBOX_MESSAGES: usize = 16;
 /// A heartbeat asks for an acknowledgement if the last one is this old, or a quarter of the stall timeout.
 const ACK_EVERY: Duration = Duration::from_millis(500);
+/// An idle session asks for an acknowledgement within this time, or within half of the stall timeout. After a second,
+/// the channel would send a probe of its own.
+const IDLE_MAX: Duration = Duration::from_millis(950);
 /// Longest time that an order to drain is obeyed. So a wrong value cannot stop a signer.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
@@ -218,6 +221,7 @@ async fn keep_session(
             trials: JoinSet::new(),
             welcomed: false,
             last_ack: None,
+            asked_at: Instant::now(),
         };
         let began = Instant::now();
         let Err(end) = session.run(older.take()).await;
@@ -271,6 +275,8 @@ struct Session<'a> {
     welcomed: bool,
     /// `None`: no heartbeat was acknowledged yet.
     last_ack: Option<Instant>,
+    /// When a heartbeat last asked for an acknowledgement.
+    asked_at: Instant,
 }
 
 impl Session<'_> {
@@ -299,6 +305,26 @@ impl Session<'_> {
         v1::SessionRequest { kind: Some(session_request::Kind::Hello(hello)) }
     }
 
+    fn ack_every(&self) -> Duration {
+        ACK_EVERY.min(self.shared.settings.stall_timeout / 4)
+    }
+
+    fn hears_leader(&self) -> bool {
+        self.shared.open.leader_silent_for().is_some_and(|silent| silent < self.ack_every() * 2)
+    }
+
+    /// Whether a regular heartbeat can be left out. A session idles only while its node and a leader answer.
+    fn can_skip(&self) -> bool {
+        let SessionSettings { heartbeat_interval, stall_timeout } = self.shared.settings;
+        if self.heartbeats.can_wait(heartbeat_interval) {
+            return true;
+        }
+
+        let is_answered = self.last_ack.is_some_and(|at| at.elapsed() < stall_timeout * 3 / 4);
+        let must_ask = self.asked_at.elapsed() + heartbeat_interval >= IDLE_MAX.min(stall_timeout / 2);
+        is_answered && !must_ask && self.hears_leader() && self.heartbeats.can_idle(heartbeat_interval)
+    }
+
     fn send_heartbeat(&mut self, outbox: &mpsc::Sender<v1::SessionRequest>) -> Result<(), SessionEnd> {
         let slot = match outbox.try_reserve() {
             Ok(slot) => slot,
@@ -306,13 +332,15 @@ impl Session<'_> {
             Err(mpsc::error::TrySendError::Full(())) => return Ok(()),
             Err(mpsc::error::TrySendError::Closed(())) => return Err(SessionEnd::Closed),
         };
-        let ack_every = ACK_EVERY.min(self.shared.settings.stall_timeout / 4);
         let heartbeat = v1::Heartbeat {
             certificate_expires_at: self.shared.leader.channels().certificate_expires_at(),
-            needs_no_ack: self.last_ack.is_some_and(|at| at.elapsed() < ack_every),
-            hears_leader: self.shared.open.leader_silent_for().is_some_and(|silent| silent < ack_every * 2),
+            needs_no_ack: self.last_ack.is_some_and(|at| at.elapsed() < self.ack_every()),
+            hears_leader: self.hears_leader(),
             ..self.heartbeats.next()
         };
+        if !heartbeat.needs_no_ack {
+            self.asked_at = Instant::now();
+        }
         slot.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });
         Ok(())
     }
@@ -359,7 +387,7 @@ impl Session<'_> {
                     self.heartbeats.trials.extend([result].into_iter().chain(further));
                     true
                 }
-                _ = ticks.tick() => !self.heartbeats.can_wait(heartbeat_interval),
+                _ = ticks.tick() => !self.can_skip(),
                 changed = self.heartbeats.changes.changed(), if is_watching => {
                     changed.map_err(|_| SessionEnd::ShuttingDown)?;
                     must_look = true;

@@ -381,3 +381,15 @@ async fn a_node_gets_each_signed_position_and_only_the_signatures_that_it_needs(
         assert_eq!(heartbeat.keys[0].signatures.len(), usize::from(!needs_no_signatures));
     }
 }
+
+#[tokio::test]
+async fn a_node_cannot_make_a_session_idle_for_ever() {
+    let mut world = World::new(Duration::from_millis(10)).await;
+    let mut session = world.welcomed().await;
+    let ack = v1::HeartbeatAck { leader: Some(1), idle_ms: u64::MAX, ..Default::default() };
+    session.send(Kind::HeartbeatAck(ack));
+    world.update(&session, KEYS[0], free(1)).await;
+    world.health.send_modify(|keys| keys[0].fit = false);
+    session.heartbeat(|heartbeat| heartbeat.keys.iter().any(|key| !key.fit)).await;
+    session.heartbeat(|heartbeat| !heartbeat.needs_no_ack).await;
+}

@@ -36,6 +36,8 @@ mod watch;
 #[cfg(test)]
 mod backoff_tests;
 #[cfg(test)]
+mod cadence_tests;
+#[cfg(test)]
 mod candidates_tests;
 #[cfg(test)]
 mod detector_tests;

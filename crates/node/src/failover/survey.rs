@@ -111,7 +111,7 @@ impl Surveyor {
 
 /// Whether the leases of this session could move soon.
 fn in_trouble(session: &Session, now: Instant, silent: Duration) -> bool {
-    let lasts = now.saturating_duration_since(session.closed_at.unwrap_or(session.heard_at));
+    let lasts = now.saturating_duration_since(session.closed_at.unwrap_or(session.quiet_since()));
     (session.closed_at.is_some() || lasts >= silent) && lasts < SETTLING
 }
 

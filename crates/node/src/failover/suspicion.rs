@@ -14,7 +14,7 @@ pub(crate) fn dropped_together(sessions: &Table, settings: &Failover, now: Insta
     let silence = Duration::from_millis(settings.heartbeat_timeout_ms);
     let (mut dropped, mut live) = (0_usize, 0_usize);
     for session in sessions.values() {
-        let quiet_for = now.saturating_duration_since(session.heard_at);
+        let quiet_for = now.saturating_duration_since(session.quiet_since());
         match session.closed_at {
             Some(at) if now.saturating_duration_since(at) <= window => dropped += 1,
             Some(_) => {}

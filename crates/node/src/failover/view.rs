@@ -38,7 +38,7 @@ impl<'a> View<'a> {
         let processes = sessions.map(|(id, session)| Process {
             id,
             region: &session.region,
-            heard_at: session.heard_at,
+            heard_at: session.quiet_since().min(self.now).max(session.heard_at),
             closed_at: session.closed_at,
             takes_trials: session.report.takes_trials,
             health: session.keys.get(&key),
@@ -84,6 +84,6 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn is_silent(&self, session: &Session) -> bool {
-        self.now.saturating_duration_since(session.heard_at) >= self.settings.heartbeat_timeout()
+        self.now.saturating_duration_since(session.quiet_since()) >= self.settings.heartbeat_timeout()
     }
 }

@@ -5,18 +5,39 @@
 
 use crate::service::sent_updates::{KeySummary, SentUpdates, touched};
 use crate::sessions::Sessions;
+use crate::sessions::inbox::{Change, Inbox, Inboxes};
 use interlock_core::{Holder, KeyId};
 use interlock_proto::v1;
-use interlock_store::{AppliedEntry, StateHandle};
+use interlock_store::{AppliedEntry, StateHandle, Subscription};
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
-use tracing::debug;
+
+/// Tells the sessions which keys the log changes, until no more entries are applied.
+async fn post_applied(mut applied: Subscription<Arc<AppliedEntry>>, sessions: Arc<Sessions>) {
+    loop {
+        match applied.recv().await {
+            Err(RecvError::Closed) => return,
+            received => post(&sessions.inboxes, received.ok().as_deref()),
+        }
+    }
+}
+
+/// `None`: entries were missed.
+fn post(inboxes: &Inboxes, entry: Option<&AppliedEntry>) {
+    match entry {
+        Some(entry) if entry.batch.only_approves() => inboxes.post(&touched(entry), Change::Approval),
+        Some(entry) => inboxes.post(&touched(entry), Change::Any),
+        None => inboxes.post_all(),
+    }
+}
 
 pub(super) struct KeyUpdates {
     state: StateHandle,
     sessions: Arc<Sessions>,
     own: Holder,
     sent: SentUpdates,
+    /// How many keys were last sent as held by this process, or as shared.
+    signing_keys: usize,
 }
 
 impl KeyUpdates {
@@ -27,7 +48,7 @@ impl KeyUpdates {
         own: Holder,
         keys: impl IntoIterator<Item = KeyId>,
     ) -> Self {
-        Self { state, sessions, own, sent: SentUpdates::nothing(keys) }
+        Self { state, sessions, own, sent: SentUpdates::nothing(keys), signing_keys: 0 }
     }
 
     pub(super) fn knows(&self, key: KeyId) -> bool {
@@ -38,16 +59,17 @@ impl KeyUpdates {
         self.sent.keys().collect()
     }
 
-    /// The keys that an applied entry may have changed. `None`: no more entries will be applied.
-    pub(super) fn concerned(&self, applied: Result<Arc<AppliedEntry>, RecvError>) -> Option<Vec<KeyId>> {
-        match applied {
-            Ok(entry) => Some(touched(&entry).into_iter().filter(|key| self.sent.knows(*key)).collect()),
-            Err(RecvError::Lagged(missed)) => {
-                debug!(holder = %self.own, missed, "session is behind; checking all keys");
-                Some(self.keys())
-            }
-            Err(RecvError::Closed) => None,
-        }
+    /// Call this before the first update, so that no change is lost.
+    pub(super) fn open_inbox(&self) -> Arc<Inbox> {
+        let inboxes = &self.sessions.inboxes;
+        inboxes.log_reader.get_or_init(|| {
+            tokio::spawn(post_applied(self.state.subscribe(), Arc::clone(&self.sessions)));
+        });
+        inboxes.open(self.keys())
+    }
+
+    pub(super) fn is_only_standby(&self) -> bool {
+        self.signing_keys == 0
     }
 
     /// Returns the lease and the progress of each key, if they differ from the last update. It takes one lock after the
@@ -73,6 +95,8 @@ impl KeyUpdates {
             if now.holder.as_ref() != Some(own) {
                 now.signatures = self.sessions.signatures_of(key);
             }
+            self.signing_keys += usize::from(now.lets_sign(own));
+            self.signing_keys -= usize::from(self.sent.last(key).is_some_and(|last| last.lets_sign(own)));
             updates.extend(self.sent.record(key, now, log_index));
         }
         updates
@@ -83,7 +107,7 @@ impl KeyUpdates {
 mod tests {
     use super::*;
     use crate::failover::testing::holder;
-    use futures::stream;
+    use futures::{FutureExt as _, stream};
     use interlock_core::cometbft::CometbftClaim;
     use interlock_core::command::AddKey;
     use interlock_core::{
@@ -169,6 +193,7 @@ mod tests {
             let updates = key_updates.news(&[key]);
             let [update] = updates.as_slice() else { panic!("one key has changed: {updates:?}") };
             assert_eq!(is_held(update), update.log_index % 2 == 0, "{update:?}");
+            assert_eq!(key_updates.is_only_standby(), !is_held(update));
         }
         pause::go_on();
     }
@@ -197,9 +222,11 @@ mod tests {
         let mut key_updates = world.key_updates();
         assert!(!is_held(&key_updates.news(&key_updates.keys())[0]));
         world.take_or_release();
-        let concerned = key_updates.concerned(Err(RecvError::Lagged(1))).unwrap();
+        let inboxes = Inboxes::default();
+        let inbox = inboxes.open(key_updates.keys());
+        post(&inboxes, None);
+        let concerned = Vec::from_iter(inbox.take().now_or_never().unwrap_or_default().into_keys());
         let updates = key_updates.news(&concerned);
         assert!(updates.iter().any(is_held), "a new holder never hears of its lease: {updates:?}");
-        assert!(key_updates.concerned(Err(RecvError::Closed)).is_none());
     }
 }

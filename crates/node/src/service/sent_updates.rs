@@ -1,6 +1,6 @@
 //! Stores what a session has sent to its signer about each key, and finds what has changed.
 //!
-//! Each node checks each applied approval for each session, so this must be fast. It skips log entries that changed
+//! Each node checks each applied approval, so this must be fast. It skips log entries that changed
 //! nothing, without reading a key record, and compares data without copying it. Invariant: it never skips a change of
 //! a lease, of a key's state or reserved window, or of approved and signed positions on CometBFT.
 
@@ -52,6 +52,10 @@ impl KeySummary {
         Self { holder: None, ..Self::of(record) }
     }
 
+    pub(super) fn lets_sign(&self, process: &Holder) -> bool {
+        self.shared || self.holder.as_ref() == Some(process)
+    }
+
     fn still_matches(&self, record: &KeyRecord) -> bool {
         self.holder == record.holder
             && self.epoch == record.epoch
@@ -96,9 +100,13 @@ impl SentUpdates {
         self.0.keys().copied()
     }
 
+    pub(super) fn last(&self, key: KeyId) -> Option<&KeySummary> {
+        self.0.get(&key)?.as_ref()
+    }
+
     /// Whether the last update said that any process has the lease.
     pub(super) fn names_holder(&self, key: KeyId) -> bool {
-        self.0.get(&key).and_then(Option::as_ref).is_some_and(|sent| sent.holder.is_some())
+        self.last(key).is_some_and(|sent| sent.holder.is_some())
     }
 
     /// Whether there may be an update for a key of this session. Signatures of another process are not in the record.

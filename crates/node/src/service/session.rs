@@ -8,15 +8,15 @@ use crate::failover::drain::DrainRequest;
 use crate::service::Shared;
 use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
-use crate::sessions::{KEYS_AT_ONCE, KeyReport, LATE_MAX};
+use crate::sessions::inbox::Change;
+use crate::sessions::{Cadence, KEYS_AT_ONCE, KeyReport, LATE_MAX};
 use crate::stopping::stopped;
 use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
 use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
 };
-use interlock_store::{AppliedEntry, Subscription};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -31,8 +31,6 @@ const EVENTS_WAITING_MAX: usize = 256;
 /// Key updates in one step. A heartbeat waits for one step, not for all keys: otherwise, a signer with 100,000 keys
 /// would count as unreachable while its session starts, and would open it again and again.
 const UPDATES_AT_ONCE: usize = 256;
-/// Longest pause between two heartbeats that a follower allows.
-const REST_MAX_MS: u64 = 250;
 
 pub(super) type SessionStream = Events<v1::SessionEvent>;
 
@@ -62,7 +60,6 @@ pub(super) async fn serve(
     shared.sessions.open(&holder, stream, &region, Instant::now()).map_err(exhausted)?;
     info!(%holder, keys = keys.len(), "session opened");
     let (events, out) = EventSender::new(EVENTS_WAITING_MAX);
-    let applied = shared.state.subscribe();
     let key_updates =
         KeyUpdates::new(shared.state.clone(), Arc::clone(&shared.sessions), holder.clone(), keys);
     let session = Session {
@@ -79,11 +76,11 @@ pub(super) async fn serve(
         split_keys: BTreeSet::new(),
         hears_leader: false,
         approved: BTreeSet::new(),
-        told_leader: None,
+        told: v1::HeartbeatAck::default(),
         unanswered: None,
         _named: named,
     };
-    tokio::spawn(session.run(requests, applied));
+    tokio::spawn(session.run(requests));
     Ok(out)
 }
 
@@ -132,16 +129,17 @@ struct Session {
     hears_leader: bool,
     /// Keys with progress that waits for an acknowledgement.
     approved: BTreeSet<KeyId>,
-    told_leader: Option<u64>,
-    /// The number of the newest heartbeat, once the signer has sent one that needs no acknowledgement.
+    /// The last acknowledgement.
+    told: v1::HeartbeatAck,
+    /// The number of the newest heartbeat, once the signer may pause, or has sent one that needs no acknowledgement.
     unanswered: Option<u64>,
     /// Reserves room for its keys among those of its signer.
     _named: OwnedSemaphorePermit,
 }
 
 impl Session {
-    async fn run(mut self, mut requests: Requests, mut applied: Subscription<Arc<AppliedEntry>>) {
-        let reason = match self.serve(&mut requests, &mut applied).await {
+    async fn run(mut self, mut requests: Requests) {
+        let reason = match self.serve(&mut requests).await {
             Ok(()) => "ended by the signer".to_owned(),
             Err(reason) => reason,
         };
@@ -152,24 +150,18 @@ impl Session {
         info!(holder = %self.holder, reason, "session closed");
     }
 
-    async fn serve(
-        &mut self,
-        requests: &mut Requests,
-        applied: &mut Subscription<Arc<AppliedEntry>>,
-    ) -> Result<(), String> {
+    async fn serve(&mut self, requests: &mut Requests) -> Result<(), String> {
         let local = self.shared.local;
         let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
         self.send(v1::session_event::Kind::Welcome(welcome)).await?;
+        let inbox = self.key_updates.open_inbox();
         self.update(&self.key_updates.keys()).await?;
         let mut stopped = std::pin::pin!(stopped(self.shared.stopping.clone()));
-        let mut signatures = self.shared.sessions.signatures();
         let mut trials = self.shared.sessions.trials.subscribe();
         let mut consensus = self.shared.roles.clone();
         loop {
             tokio::select! {
-                Ok(()) = consensus.changed() => if let Some(sequence) = self.unanswered {
-                    self.acknowledge(sequence, false).await?;
-                },
+                Ok(()) = consensus.changed() => self.announce_changes().await?,
                 drain = self.asked.recv() => match drain {
                     Ok(drain) => self.pass_on(&drain).await?,
                     // The signer does not get this request, so it does not answer. The failover continues without it.
@@ -184,26 +176,37 @@ impl Session {
                     Ok(None) => return Ok(()),
                     Err(status) => return Err(status.message().to_owned()),
                 },
-                event = applied.recv() => {
-                    let only_approves = event.as_deref().is_ok_and(|entry| entry.batch.only_approves());
-                    let keys = self.key_updates.concerned(event).ok_or("the node stops")?;
-                    let (later, urgent): (Vec<_>, Vec<_>) =
-                        keys.into_iter().partition(|key| only_approves && self.can_wait(*key));
-                    self.approved.extend(later);
-                    self.update(&urgent).await?;
-                }
+                changes = inbox.take() => self.pass_on_changes(changes).await?,
                 () = tokio::task::yield_now(), if !self.backlog.is_empty() => {
                     let keys: Vec<_> = std::iter::from_fn(|| self.backlog.pop_first()).take(UPDATES_AT_ONCE).collect();
                     self.update(&keys).await?;
                 }
-                // If some were missed, standbys learn a little later that the holder has signed.
-                signed = signatures.recv() => if self.leader_tells() {
-                    self.approved.extend(signed.ok());
-                } else {
-                    self.update(signed.ok().as_slice()).await?;
-                },
             }
         }
+    }
+
+    async fn pass_on_changes(&mut self, changes: BTreeMap<KeyId, Change>) -> Result<(), String> {
+        let leader_tells = self.leader_tells();
+        let mut urgent = Vec::new();
+        for (key, change) in changes {
+            let can_wait = match change {
+                Change::Approval => self.can_wait(key),
+                Change::Signature => self.can_wait(key) && leader_tells,
+                Change::Any => false,
+            };
+            if can_wait {
+                self.approved.insert(key);
+            } else {
+                urgent.push(key);
+            }
+        }
+
+        let was_standby = self.key_updates.is_only_standby();
+        self.update(&urgent).await?;
+        if was_standby && !self.key_updates.is_only_standby() {
+            self.announce_changes().await?;
+        }
+        Ok(())
     }
 
     async fn send(&mut self, kind: v1::session_event::Kind) -> Result<(), String> {
@@ -277,7 +280,7 @@ impl Session {
         }
         self.shared.sessions.certificate(&self.holder, heartbeat.certificate_expires_at);
         self.shared.sessions.token(&self.holder, heartbeat.key_store_token_expires_at);
-        if heartbeat.needs_no_ack || self.unanswered.is_some() {
+        if heartbeat.needs_no_ack || heartbeat.hears_leader || self.unanswered.is_some() {
             self.unanswered = Some(heartbeat.sequence);
         }
         self.approvals_can_wait = heartbeat.approvals_can_wait || heartbeat.whole_keys_can_wait;
@@ -299,23 +302,41 @@ impl Session {
         self.hears_leader && self.approvals_can_wait && !self.shared.raft.is_leader()
     }
 
-    /// Sends an acknowledgement if it is needed, or if the leader has changed. Waiting approvals travel with it.
+    fn cadence(&self, leader: Option<u64>) -> Cadence {
+        let cadence = match leader.map(|leader| leader == self.shared.local.node_id) {
+            Some(false) if self.leader_tells() => Cadence::FOLLOWER,
+            Some(false) => Cadence::RELAYED,
+            Some(true) if self.hears_leader && self.key_updates.is_only_standby() => Cadence::STANDBY,
+            _ => Cadence::FULL,
+        };
+        cadence.scaled(&self.shared.settings)
+    }
+
+    /// A signer that may pause, or that asks for few acknowledgements, gets a changed one without asking.
+    async fn announce_changes(&mut self) -> Result<(), String> {
+        let Some(sequence) = self.unanswered else { return Ok(()) };
+        self.acknowledge(sequence, false).await
+    }
+
+    /// Sends an acknowledgement if it is needed, or if it has changed. Waiting approvals travel with it.
     async fn acknowledge(&mut self, sequence: u64, is_needed: bool) -> Result<(), String> {
         let leader = self.shared.leader_with_quorum();
-        if !is_needed && leader == self.told_leader {
+        let cadence = self.cadence(leader);
+        self.shared.sessions.set_cadence(&self.holder, cadence, Instant::now());
+
+        let Cadence { rest_ms, idle_ms, .. } = cadence;
+        let follows = leader.is_some_and(|leader| leader != self.shared.local.node_id);
+        let needs_no_signatures = follows && !self.shared.sessions.any_needs_progress();
+        let ack = v1::HeartbeatAck { sequence, leader, rest_ms, needs_no_signatures, idle_ms };
+        if !is_needed && ack == (v1::HeartbeatAck { sequence, ..self.told }) {
             return Ok(());
         }
+
         if !self.leader_tells() {
             let approved = Vec::from_iter(std::mem::take(&mut self.approved));
             self.update(&approved).await?;
         }
-        // A follower decides no failover. But it may become the leader, so no signer may seem unreachable to it.
-        let follows = leader.is_some_and(|leader| leader != self.shared.local.node_id);
-        let rest_ms =
-            if follows { REST_MAX_MS.min(self.shared.settings.heartbeat_timeout_ms / 2) } else { 0 };
-        let needs_no_signatures = follows && !self.shared.sessions.any_needs_progress();
-        self.told_leader = leader;
-        let ack = v1::HeartbeatAck { sequence, leader, rest_ms, needs_no_signatures };
+        self.told = ack;
         self.send(v1::session_event::Kind::HeartbeatAck(ack)).await
     }
 

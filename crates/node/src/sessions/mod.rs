@@ -6,12 +6,15 @@
 //! counts as connected while any of its streams is in use. If two streams of one process both stay in use, the process
 //! has been copied, and one stream is closed. If both were closed, a copy could stop the original.
 
+mod cadence;
+pub(crate) mod inbox;
 #[cfg(test)]
 mod reports_tests;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trials;
 
+pub(crate) use cadence::Cadence;
 pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
@@ -19,10 +22,10 @@ use interlock_core::{Holder, Incarnation, KeyId, SignerId};
 use interlock_health::{Release, SignerReport};
 use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, broadcast};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// Number of keys that are read under one lock of the sessions or the state. `apply` and heartbeats wait for that lock.
 pub(crate) const KEYS_AT_ONCE: usize = 1_024;
@@ -46,15 +49,14 @@ const NO_STREAM: u64 = 0;
 /// become unreachable.
 const SIDE_BY_SIDE: Duration = Duration::from_secs(5);
 
-/// Signatures that may wait for a busy session. If it misses some, the next message contains them.
-const SIGNED_WAITING_MAX: usize = 1_024;
-
 /// One signer process.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     pub(crate) opened_at: Instant,
     /// When its last message arrived.
     pub(crate) heard_at: Instant,
+    /// The end of the pause that this node has allowed it.
+    excused_until: Instant,
     /// When its stream ended; `None` while it is open.
     pub(crate) closed_at: Option<Instant>,
     /// Region of the signer. Empty: not configured.
@@ -80,6 +82,11 @@ pub(crate) struct Session {
 }
 
 impl Session {
+    /// From this time on, its silence counts toward the heartbeat timeout. It may be in the future.
+    pub(crate) fn quiet_since(&self) -> Instant {
+        self.heard_at.max(self.excused_until)
+    }
+
     /// Since when the process may be gone. `None`: a stream shows that it is connected.
     fn gone_since(&self) -> Option<Instant> {
         self.closed_at.or(self.streams.is_empty().then_some(self.heard_at))
@@ -166,38 +173,23 @@ pub(crate) fn side_by_side<'a>(
 ) -> Option<[&'a Holder; 2]> {
     let mut serving = of_signer(table, signer).filter(|(_, session)| {
         session.closed_at.is_none()
-            && now.saturating_duration_since(session.heard_at) < silence
+            && now.saturating_duration_since(session.quiet_since()) < silence
             && now.saturating_duration_since(session.opened_at) >= SIDE_BY_SIDE
             && session.keys.contains_key(&key)
     });
     Some([serving.next()?.0, serving.next()?.0])
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sessions {
+    pub(crate) inboxes: inbox::Inboxes,
     pub(crate) trials: trials::Trials,
     inner: Mutex<Inner>,
     changed: Notify,
-    /// Keys with a new signature, as reported by any process.
-    signed: broadcast::Sender<KeyId>,
     /// Newest signatures of each key since this node started. Sessions send them to standbys.
     signatures: Mutex<HashMap<KeyId, HolderSignatures>>,
     /// For each signer, how many more keys its streams may have.
     keys_left: Mutex<BTreeMap<SignerId, Arc<Semaphore>>>,
-}
-
-impl Default for Sessions {
-    fn default() -> Self {
-        let signed = broadcast::channel(SIGNED_WAITING_MAX).0;
-        Self {
-            trials: trials::Trials::default(),
-            inner: Mutex::default(),
-            changed: Notify::new(),
-            signed,
-            signatures: Mutex::default(),
-            keys_left: Mutex::default(),
-        }
-    }
 }
 
 #[derive(Debug, Default)]
@@ -250,6 +242,7 @@ impl Sessions {
         let session = inner.table.entry(holder.clone()).or_insert_with(|| Session {
             opened_at: now,
             heard_at: now,
+            excused_until: now,
             closed_at: None,
             region: String::new(),
             certificate_expires_at: None,
@@ -282,11 +275,11 @@ impl Sessions {
         let Some(session) = table.get_mut(holder).filter(|session| session.has(stream)) else { return };
         // A late renewal can arrive after a newer heartbeat. It must not set the time back.
         session.heard_at = session.heard_at.max(now);
+        let mut signed = BTreeSet::new();
         for report in reports {
             let known = session.keys.get(&report.key);
             if report.signed > known.and_then(|health| health.signed) {
-                // Sending fails if no session listens. That is normal.
-                let _nobody_listens = self.signed.send(report.key);
+                signed.insert(report.key);
             }
             let health = report.after(known, now);
             if known != Some(&health) {
@@ -294,6 +287,14 @@ impl Sessions {
                 news.insert(report.key);
                 self.changed.notify_one();
             }
+        }
+        self.inboxes.post(&signed, inbox::Change::Signature);
+    }
+
+    /// Call this after each heartbeat, and when the cadence changes. The past part of an allowed pause stays excused.
+    pub(crate) fn set_cadence(&self, holder: &Holder, cadence: Cadence, now: Instant) {
+        if let Some(session) = self.inner().table.get_mut(holder) {
+            session.excused_until = session.excused_until.min(now).max(session.heard_at + cadence.excused());
         }
     }
 
@@ -369,11 +370,6 @@ impl Sessions {
         ends.sort_by_key(|(_, at)| *at);
         ends.truncate(count_max);
         ends
-    }
-
-    /// Returns a receiver for keys with new signatures.
-    pub(crate) fn signatures(&self) -> broadcast::Receiver<KeyId> {
-        self.signed.subscribe()
     }
 
     /// Stores signatures that the holder of a key's lease has made.
@@ -477,7 +473,7 @@ impl Sessions {
         let mut inner = self.inner();
         let Inner { table, news } = &mut *inner;
         for session in table.values_mut() {
-            let silent = now.saturating_duration_since(session.heard_at) >= timeout;
+            let silent = now.saturating_duration_since(session.quiet_since()) >= timeout;
             if std::mem::replace(&mut session.silent, silent) != silent {
                 news.extend(session.keys.keys());
             }
@@ -488,9 +484,7 @@ impl Sessions {
     /// When the next session becomes unreachable, if nothing arrives from it. `None`: no session is reachable.
     pub(crate) fn next_silence(&self, timeout: Duration) -> Option<Instant> {
         let reachable = |session: &&Session| !session.silent;
-        self.read(|table| {
-            Some(table.values().filter(reachable).map(|session| session.heard_at).min()? + timeout)
-        })
+        self.read(|table| Some(table.values().filter(reachable).map(Session::quiet_since).min()? + timeout))
     }
 
     /// Calls `read` with all sessions. Heartbeats wait for it, so it must be short.

@@ -108,12 +108,12 @@ fn the_failure_detector_is_woken_with_all_keys_that_a_change_is_about() {
 #[test]
 fn standbys_are_woken_once_for_each_new_signature() {
     let (world, alpha) = (World::new(), holder("alpha", 1));
-    let mut signatures = world.sessions.signatures();
+    let inbox = world.sessions.inboxes.open(vec![KEY, OTHER]);
     world.sessions.open(&alpha, 1, "", world.at(0)).unwrap();
-    let mut woken = |heights: [u64; 2]| {
+    let woken = |heights: [u64; 2]| {
         let signed = |key, height| KeyReport { key, signed: Some(position(height)), ..report(Some(20)) };
         world.sessions.heard(&alpha, 1, &[signed(KEY, heights[0]), signed(OTHER, heights[1])], world.at(0));
-        std::iter::from_fn(|| signatures.try_recv().ok()).collect::<Vec<_>>()
+        inbox.take().now_or_never().unwrap_or_default().into_keys().collect::<Vec<_>>()
     };
     assert_eq!(woken([5, 9]), [KEY, OTHER]);
     assert_eq!(woken([5, 9]), []);

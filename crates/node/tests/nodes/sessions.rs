@@ -201,3 +201,33 @@ async fn a_follower_needs_signatures_while_any_of_its_signers_lacks_the_leader()
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_holder_may_idle_only_at_followers_and_a_new_leader_ends_that_without_being_asked() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    alpha.wait_for_lease(1).await;
+    let beta = Signer::connect(&cluster, "beta", 2, &key).await;
+    let [mut holder, mut standby] =
+        [alpha.sessions, beta.sessions].map(|all| Vec::from_iter(all.into_iter().map(Session::of)));
+
+    for (sessions, at_leader) in [(&mut holder, 0), (&mut standby, 350)] {
+        for (node_id, session) in (1..).zip(sessions) {
+            assert_eq!(session.ask_for_ack().await.idle_ms, 0, "it lacks the leader");
+            session.hears_leader = true;
+            crate::support::eventually("the right pause", async || {
+                let ack = session.ask_for_ack().await;
+                ack.leader.is_some_and(|id| ack.idle_ms == if id == node_id { at_leader } else { 950 })
+            })
+            .await;
+        }
+    }
+
+    let next = (cluster.leader().await + 1) % 3;
+    let next_id = next as u64 + 1;
+    transfer(&cluster, Role::Operator, Some(next_id)).await.unwrap();
+    let leads =
+        |it: &Session| it.acks.last().is_some_and(|ack| (ack.leader, ack.idle_ms) == (Some(next_id), 0));
+    holder[next].read_until(leads).await;
+}

@@ -34,6 +34,7 @@ pub struct Process<'a> {
     pub id: &'a Holder,
     /// Empty: not configured.
     pub region: &'a str,
+    /// The end of its last message, or of the pause that the guard node allowed after it.
     pub heard_at: Instant,
     pub closed_at: Option<Instant>,
     pub takes_trials: bool,
@@ -54,6 +55,12 @@ impl<'a> Facts<'a> {
     /// Whether the process is connected and reachable.
     pub fn is_live(&self, process: &Process<'_>) -> bool {
         process.closed_at.is_none() && self.now < process.heard_at + self.settings.heartbeat_timeout()
+    }
+
+    /// Whether half of the heartbeat timeout of this process has passed.
+    pub(super) fn is_overdue(&self, id: &Holder) -> bool {
+        let patience = self.settings.heartbeat_timeout() / 2;
+        self.processes.iter().any(|process| process.id == id && process.heard_at + patience <= self.now)
     }
 
     /// Whether the process could sign now, if it had the lease.

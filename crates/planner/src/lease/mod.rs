@@ -61,6 +61,11 @@ fn replace(facts: &Facts<'_>, memory: &Memory, Failure { cause, since }: Failure
         standbys = rank::rank_among(facts, memory, unsigned.rescuers(facts));
     }
 
+    // A standby that was lost together with the holder becomes unreachable a little later.
+    if cause == Cause::HeartbeatsMissed {
+        standbys.sort_by_key(|standby| facts.is_overdue(standby.process));
+    }
+
     let Some(best) = standbys.first() else {
         // A baker connects only for its duties. If no signer has requests, the key is idle.
         if cause == Cause::NodeGone && facts.record.chain.protocol().defaults().connects_per_request {
