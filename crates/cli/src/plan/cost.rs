@@ -13,6 +13,12 @@ const WRITTEN_KB_PER_S: [f64; 3] = [116.0, 1543.0, 5955.0];
 const GUARD_NODE_MB: [f64; 3] = [34.0, 38.0, 50.0];
 const SIGNER_MB: [f64; 3] = [26.0, 28.0, 34.0];
 
+/// Those measurements have one holder and one standby for all chains.
+pub(super) const PAIR: u32 = 2;
+/// What each further signer adds, from `cargo xtask bench cost --signers`.
+const SIGNER_KB_PER_S: f64 = 1.6;
+const GUARD_NODE_MB_PER_SIGNER: f64 = 0.1;
+
 /// From `cargo xtask witness cost`, with 150 validators.
 const WITNESS_KB_PER_BLOCK: f64 = 224.0;
 const WITNESS_MB_PER_CHAIN: f64 = 15.0 / 80.0;
@@ -20,32 +26,39 @@ const WITNESS_MB_PER_CHAIN: f64 = 15.0 / 80.0;
 #[derive(Debug, Serialize)]
 pub(super) struct Cost {
     chains: u32,
+    signers: u32,
     /// Between all sites.
     traffic_gb_per_month: f64,
     /// To the disks of all sites.
     written_gb_per_day: f64,
     guard_node_mb: f64,
     signer_mb: f64,
-    /// For one signer that watches one node of each chain.
+    /// For one signer that watches one node of each of its chains.
     witness_gb_per_month: f64,
     witness_mb: f64,
 }
 
 impl Cost {
-    pub(super) fn estimate(chains: u32, block_ms: f64) -> Self {
+    pub(super) fn estimate(chains: u32, signers: u32, block_ms: f64) -> Self {
         let count = f64::from(chains);
         let blocks_per_s = count * 1e3 / block_ms;
+        let further_signers = f64::from(signers.saturating_sub(PAIR));
+        let traffic_kb_per_s =
+            interpolate(TRAFFIC_KB_PER_S, blocks_per_s) + further_signers * SIGNER_KB_PER_S;
+
+        let chains_of_signer = f64::from((PAIR * chains).div_ceil(signers.max(PAIR)));
+        let witness_kb_per_s = WITNESS_KB_PER_BLOCK * chains_of_signer * 1e3 / block_ms;
         Self {
             chains,
-            traffic_gb_per_month: (interpolate(TRAFFIC_KB_PER_S, blocks_per_s)
-                * GB_PER_MONTH_AT_ONE_KB_PER_S)
-                .ceil(),
+            signers,
+            traffic_gb_per_month: (traffic_kb_per_s * GB_PER_MONTH_AT_ONE_KB_PER_S).ceil(),
             written_gb_per_day: (interpolate(WRITTEN_KB_PER_S, blocks_per_s) * GB_PER_DAY_AT_ONE_KB_PER_S)
                 .ceil(),
-            guard_node_mb: interpolate(GUARD_NODE_MB, count).ceil(),
-            signer_mb: interpolate(SIGNER_MB, count).ceil(),
-            witness_gb_per_month: (WITNESS_KB_PER_BLOCK * blocks_per_s * GB_PER_MONTH_AT_ONE_KB_PER_S).ceil(),
-            witness_mb: (WITNESS_MB_PER_CHAIN * count).ceil(),
+            guard_node_mb: (interpolate(GUARD_NODE_MB, count) + further_signers * GUARD_NODE_MB_PER_SIGNER)
+                .ceil(),
+            signer_mb: interpolate(SIGNER_MB, chains_of_signer).ceil(),
+            witness_gb_per_month: (witness_kb_per_s * GB_PER_MONTH_AT_ONE_KB_PER_S).ceil(),
+            witness_mb: (WITNESS_MB_PER_CHAIN * chains_of_signer).ceil(),
         }
     }
 
@@ -53,6 +66,7 @@ impl Cost {
         let Self { guard_node_mb, signer_mb, witness_gb_per_month, witness_mb, .. } = self;
         let rows = [
             ("chains", self.chains.to_string()),
+            ("signers", self.signers.to_string()),
             ("traffic between all sites", format!("{} GB a month", self.traffic_gb_per_month)),
             ("disk writes of all sites", format!("{} GB a day", self.written_gb_per_day)),
             ("memory after the start", format!("guard node {guard_node_mb} MB, signer {signer_mb} MB")),
@@ -92,6 +106,7 @@ mod tests {
             let cells = format!("| {one} | {some} | {many} |");
             assert!(page.contains(&cells), "{cells}");
         }
+        assert!(page.contains(&format!("{SIGNER_KB_PER_S} kB/s, and {GUARD_NODE_MB_PER_SIGNER} MB")));
         assert!(page.contains(&format!("| {WITNESS_KB_PER_BLOCK} kB/s |")));
         assert!(page.contains(&format!("| {} MB | 100 MB |", 80.0 * WITNESS_MB_PER_CHAIN)));
     }

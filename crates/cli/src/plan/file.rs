@@ -9,6 +9,7 @@ const SITES_MAX: usize = 12;
 const NODES_MAX: usize = 7;
 /// The estimate of the cost says little about so many.
 const CHAINS_MAX: u32 = 10_000;
+const SIGNERS_MAX: u32 = 2 * CHAINS_MAX;
 /// One hour. A larger value is probably in another unit.
 const TIME_MAX_MS: f64 = 3_600_000.0;
 
@@ -26,6 +27,8 @@ pub(super) struct PlanFile {
     pub(super) nodes: Vec<usize>,
     /// How many chains have this block time.
     pub(super) chains: Option<u32>,
+    /// How many signer processes serve these chains, holders and standbys together.
+    pub(super) signer_count: Option<u32>,
     /// Round trips, each as `"one two" = ms`.
     rtt_ms: BTreeMap<String, f64>,
 }
@@ -44,6 +47,15 @@ impl PlanFile {
         }
         if let Some(chains) = self.chains.filter(|chains| !(1..=CHAINS_MAX).contains(chains)) {
             return Err(format!("chains is {chains}: use 1 to {CHAINS_MAX}"));
+        }
+        match self.signer_count {
+            Some(_) if self.chains.is_none() => {
+                return Err("signer_count is set without chains: add the number of chains".to_owned());
+            }
+            Some(count) if !(1..=SIGNERS_MAX).contains(&count) => {
+                return Err(format!("signer_count is {count}: use 1 to {SIGNERS_MAX}"));
+            }
+            _ => {}
         }
         let pairs = self.rtt_ms.iter().map(|(names, ms)| pair(names, *ms)).collect::<Result<Vec<_>, _>>()?;
         let names: BTreeSet<&str> = pairs.iter().flat_map(|(one, other, _)| [*one, *other]).collect();
@@ -132,6 +144,9 @@ mod tests {
             ("block_time_ms = 1000", "block_time_ms = 0", "block_time_ms is 0"),
             ("fsync_ms = 2", "fsync_ms = 2\nchains = 0", "chains is 0"),
             ("fsync_ms = 2", "fsync_ms = 2\nchains = 10001", "chains is 10001"),
+            ("fsync_ms = 2", "fsync_ms = 2\nsigner_count = 4", "without chains"),
+            ("fsync_ms = 2", "fsync_ms = 2\nchains = 2\nsigner_count = 0", "signer_count is 0"),
+            ("fsync_ms = 2", "fsync_ms = 2\nchains = 2\nsigner_count = 20001", "signer_count is 20001"),
             ("fsync_ms", "fsync", "fsync"),
         ] {
             let problem = read(&GOOD.replacen(from, to, 1)).unwrap_err();

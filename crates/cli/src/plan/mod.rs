@@ -62,13 +62,14 @@ pub(crate) struct PlanArgs {
 pub(crate) fn run(args: &PlanArgs) -> Result<(), CliError> {
     let (file, plan) = ConfigFile::read::<PlanFile>(&args.config)?;
     let (counts, chains) = (plan.nodes.clone(), plan.chains);
+    let signers = plan.signer_count.unwrap_or(cost::PAIR);
     let topology = plan.into_topology().map_err(|problem| file.wrong(problem))?;
     let mut placements = Vec::new();
     for count in counts {
         let best = topology.placements(count).into_iter().take(SHOWN);
         placements.extend(best.map(|placement| view(&topology, &placement)));
     }
-    let cost = chains.map(|chains| Cost::estimate(chains, topology.block_ms));
+    let cost = chains.map(|chains| Cost::estimate(chains, signers, topology.block_ms));
     let view = PlanView { block_time_ms: topology.block_ms, fsync_ms: topology.fsync_ms, placements, cost };
     output::show(args.output, &view, table)
 }

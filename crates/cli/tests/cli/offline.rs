@@ -118,6 +118,10 @@ fn a_plan_says_where_the_nodes_should_stand() {
     scratch.write("plan.toml", PLAN);
     scratch.write("fast.toml", &PLAN.replace("1000", "100"));
     scratch.write("many.toml", &format!("chains = 80\nnodes = [3]\n{}", PLAN.replace("1000", "2000")));
+    scratch.write(
+        "hosts.toml",
+        &format!("chains = 80\nsigner_count = 160\nnodes = [3]\n{}", PLAN.replace("1000", "6000")),
+    );
     scratch.write("incomplete.toml", &PLAN.replace("\"par nyc\" = 85\n", ""));
     let lines = [
         "plan --config plan.toml",
@@ -126,6 +130,7 @@ fn a_plan_says_where_the_nodes_should_stand() {
         "plan --config incomplete.toml",
         "plan --config many.toml",
         "plan --config many.toml --output json",
+        "plan --config hosts.toml",
     ];
     golden("plan.txt", &scratch.transcript(&lines));
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use super::cost;
+use super::cost::{self, Fleet};
 use super::sites::{Plan, Product, Sites, with_sites};
 use crate::Outcome;
 
@@ -15,6 +15,8 @@ const TIME: Duration = Duration::from_secs(6);
 const ATTEMPTS: usize = 4;
 /// Enough that keys share their heartbeats, and few enough for a program that is not optimized.
 const CHAINS: u8 = 20;
+/// Each chain has its own pair. With long blocks, their heartbeats are most of the traffic.
+const SIGNERS: u16 = 2 * CHAINS as u16;
 
 /// Each count by its name.
 pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64>> {
@@ -31,9 +33,14 @@ pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64
         count(sites, 1, "split_vote_beside_follower", &mut counts)
     })?;
 
-    let [beside_leader, beside_follower] = cost::measure(program, CHAINS, TIME)?;
+    let [beside_leader, beside_follower] = cost::measure(program, Fleet::new(CHAINS, 2, 1_000)?, TIME)?;
     counts.insert(format!("bytes_per_vote_{CHAINS}_chains"), beside_leader.bytes_per_vote);
     counts.insert(format!("bytes_per_vote_{CHAINS}_chains_beside_follower"), beside_follower.bytes_per_vote);
+
+    let [beside_leader, beside_follower] = cost::measure(program, Fleet::new(CHAINS, SIGNERS, 6_000)?, TIME)?;
+    counts.insert(format!("kb_per_second_{SIGNERS}_signers"), beside_leader.traffic_kb_per_s);
+    counts
+        .insert(format!("kb_per_second_{SIGNERS}_signers_beside_follower"), beside_follower.traffic_kb_per_s);
     Ok(counts)
 }
 

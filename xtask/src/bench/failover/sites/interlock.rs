@@ -1,5 +1,6 @@
 //! Installs Interlock: a guard node on each site, and a signer on each site that has a key or a share.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -14,6 +15,10 @@ use super::{SITES, trace};
 use crate::Outcome;
 
 pub(super) const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
+
+pub(super) fn signer_name(site: usize, group: u8) -> String {
+    if group == 0 { SIGNERS[site].to_owned() } else { format!("{}-{group}", SIGNERS[site]) }
+}
 
 impl Installed {
     pub(super) fn start_interlock(
@@ -41,19 +46,20 @@ impl Installed {
             self.start(lab, site, spec(&format!("guard-{}", site + 1), "node", config))?;
         }
         self.manage_until_done(lab, &RAISE_RULES)?;
-        let mut keys: [String; 3] = Default::default();
+        let mut keys = BTreeMap::<_, String>::new();
         for validator in validators {
             for (site, section) in self.add_key(lab, &files, validator)? {
-                keys[site] += &section;
+                *keys.entry((site, validator.group)).or_default() += &section;
             }
         }
-        for ((site, keys), id) in keys.iter().enumerate().zip(1..).filter(|((_, keys), _)| !keys.is_empty()) {
+        for ((site, group), keys) in keys {
+            let name = signer_name(site, group);
             let config =
-                files.signer_beside(Some(id), SIGNERS[site], &(self.cosigners(lab, site)? + keys))?;
+                files.signer_beside(Some(site as u64 + 1), &name, &(self.cosigners(lab, site)? + &keys))?;
             let mut enroll = Command::new(program);
             enroll.args(["signer", "enroll", "--config"]).arg(&config);
             lab.host(SITES[site])?.within(|| run_to_end(&mut enroll))??;
-            self.start(lab, site, spec(SIGNERS[site], "signer", config))?;
+            self.start(lab, site, spec(&name, "signer", config))?;
         }
         Ok(())
     }
@@ -66,7 +72,8 @@ impl Installed {
     fn add_key(&self, lab: &Lab, files: &Files, validator: &Validator) -> Outcome<Vec<(usize, String)>> {
         let Validator { name, key, chain, .. } = validator;
         let sites = || (0..SITES.len()).filter(|site| self.is_split() || validator.node_at(*site).is_some());
-        let named: Vec<&str> = sites().flat_map(|site| ["--signer", SIGNERS[site]]).collect();
+        let signers: Vec<String> = sites().map(|site| signer_name(site, validator.group)).collect();
+        let named: Vec<&str> = signers.iter().flat_map(|signer| ["--signer", signer]).collect();
         let whole = files.key_file(name, key)?;
         let shares = whole.with_file_name(format!("{name}-shares"));
         if self.is_split() {

@@ -146,11 +146,14 @@ impl Sites {
     }
 
     /// Moves all leases of Interlock to the first site.
-    pub(super) fn hold_on_first_site(&self) -> Outcome<()> {
-        ["--all-from", "--allow"].into_iter().try_for_each(|option| {
-            let words = ["failover", option, interlock::SIGNERS[1], "--reason", "bench"];
-            self.installed.manage_until_done(&self.lab, &words)
-        })
+    pub(super) fn hold_on_first_site(&self, signers_per_site: u8) -> Outcome<()> {
+        for standby in (0..signers_per_site).map(|group| interlock::signer_name(1, group)) {
+            for option in ["--all-from", "--allow"] {
+                self.installed
+                    .manage_until_done(&self.lab, &["failover", option, &standby, "--reason", "bench"])?;
+            }
+        }
+        Ok(())
     }
 
     /// Like [`Self::votes`]. It is an error if the leader has left this site afterwards.

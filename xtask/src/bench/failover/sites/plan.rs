@@ -11,8 +11,7 @@ use super::super::files::{KEY_NAME, VALIDATOR_PORT};
 use super::SITES;
 use crate::Outcome;
 
-/// With many chains, each asks for a prevote and a precommit in each second.
-const MANY_STEP: Duration = Duration::from_millis(500);
+const BLOCK_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::bench::failover) struct Plan {
@@ -22,6 +21,10 @@ pub(in crate::bench::failover) struct Plan {
     pub(in crate::bench::failover) many_chains: Option<u8>,
     /// Each of the many chains has two validator nodes instead, on the first two sites.
     pub(in crate::bench::failover) has_standbys: bool,
+    /// Each of the many chains asks for a prevote and a precommit in this time. `None`: one second.
+    pub(in crate::bench::failover) block_time: Option<Duration>,
+    /// The chains are spread over so many signers of Interlock on each site. `None`: one.
+    pub(in crate::bench::failover) signers_per_site: Option<u8>,
     /// The leadership of Interlock does not follow the leases.
     pub(in crate::bench::failover) is_leader_fixed: bool,
     /// The processes of Interlock run under `strace`.
@@ -31,6 +34,8 @@ pub(in crate::bench::failover) struct Plan {
 /// Our validator on one chain.
 pub(super) struct Validator {
     pub(super) name: String,
+    /// Which signer of each site has its key.
+    pub(super) group: u8,
     pub(super) key: SigningKey,
     pub(super) chain: Chain,
     /// The site and the address of each of its nodes.
@@ -55,19 +60,21 @@ impl Plan {
             let key = SigningKey::from_bytes(&[42; 32]);
             let chain = Chain::begin(&key.verifying_key());
             let nodes = vec![node(0, 0)?, node(1, 0)?];
-            return Ok(vec![Validator { name: KEY_NAME.to_owned(), key, chain, nodes }]);
+            return Ok(vec![Validator { name: KEY_NAME.to_owned(), group: 0, key, chain, nodes }]);
         };
+        let step = self.block_time.unwrap_or(BLOCK_TIME) / 2;
         let validator = |number: u8| {
+            let group = number % self.signers_per_site.unwrap_or(1);
             let key = SigningKey::from_bytes(&[number; 32]);
             // Chains do not wait for each other, so their steps begin at different times.
-            let ahead = MANY_STEP * u32::from(number) / u32::from(count);
-            let chain = Chain::begin(&key.verifying_key()).other(format!("many-{number}"), MANY_STEP, ahead);
+            let ahead = step * u32::from(number) / u32::from(count);
+            let chain = Chain::begin(&key.verifying_key()).other(format!("many-{number}"), step, ahead);
             let nodes = if self.has_standbys {
                 vec![node(0, number)?, node(1, number)?]
             } else {
                 vec![node(usize::from(number) % SITES.len(), number)?]
             };
-            Ok(Validator { name: format!("{KEY_NAME}-{number}"), key, chain, nodes })
+            Ok(Validator { name: format!("{KEY_NAME}-{number}"), group, key, chain, nodes })
         };
         (0..count).map(validator).collect()
     }
