@@ -25,13 +25,20 @@ fn warning(known: &BTreeSet<String>, signers: &[String]) -> Option<String> {
     Some(format!(
         "warning: this cluster knows no signer {}; it knows {}. For a new signer, this is right",
         unknown.join(", "),
-        known.join(", ")
+        crate::output::some_names(&known)
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_fleet_is_not_listed() {
+        let known = (100..260).map(|number| format!("s{number}")).collect();
+        let text = warning(&known, &["typo".to_owned()]).unwrap();
+        assert!(text.contains("s106, s107 and 152 more."), "{text}");
+    }
 
     #[test]
     fn only_a_name_beside_known_ones_is_a_typing_error() {

@@ -155,12 +155,15 @@ fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> Str
 }
 
 fn confirmation(before: &OriginView, survey: &Survey) -> String {
+    // The operator confirms each name, so none is left out.
+    let signers = survey.signers(|_| true);
+    let lines: Vec<String> = signers.chunks(output::NAMES_PER_LINE).map(|names| names.join(", ")).collect();
     format!(
         "This creates a new cluster that continues cluster {}.\n\
          - All old guard nodes are stopped and cannot start again.\n\
          - All signers are stopped: {}, and each signer that was added after this {}.",
         before.cluster_id,
-        survey.signers(|_| true).join(", "),
+        lines.join(",\n  "),
         before.kind
     )
 }

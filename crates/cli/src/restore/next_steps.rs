@@ -1,5 +1,6 @@
 //! The steps that remain for the operator after a restore, in order and with the values of this cluster.
 
+use crate::output::some_names;
 use crate::restore::survey::Survey;
 use interlock_core::ClusterId;
 use interlock_core::text::word;
@@ -76,8 +77,8 @@ fn name_first_node(config: &NodeConfig, old: &Roster) -> Option<Step> {
 
 /// The steps until the keys sign again, with one guard node.
 fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Step> {
-    let signers = survey.signers(|key| !key.is_identity).join(", ");
-    let agents = survey.signers(|key| key.is_identity).join(", ");
+    let signers = some_names(&survey.signers(|key| !key.is_identity));
+    let agents = some_names(&survey.signers(|key| key.is_identity));
     let (enroll, start) = if is_packaged {
         (
             "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml",

@@ -238,7 +238,7 @@ fn render(view: &StatusView) -> String {
     };
     text += &format!("guard cluster: {}\n", view.summary);
     for (version, names) in &view.versions {
-        text += &format!("version {version}: {}\n", names.join(", "));
+        text += &format!("version {version}: {}\n", output::some_names(names));
     }
     text.extend(view.rule_version.map(|rules| format!("rule version {rules}\n")));
     for (trail, from_ms) in [("events", view.events_from_ms), ("approvals", view.approvals_from_ms)] {

@@ -131,7 +131,10 @@ fn check_state(keys: &[OwnKey], node: &NodeHome, findings: &mut Vec<Finding>) {
 
 fn chain_id(node: &NodeHome, keys: &[OwnKey]) -> Finding {
     let about = node.genesis_file.display();
-    let chains = || keys.iter().map(|key| key.chain_id.as_str()).collect::<Vec<_>>().join(", ");
+    let chains = || match keys.len() {
+        ..=8 => keys.iter().map(|key| key.chain_id.as_str()).collect::<Vec<_>>().join(", "),
+        count => format!("{count} keys of other chains"),
+    };
     match node.chain_id() {
         Ok(chain_id) if keys.iter().any(|key| key.chain_id == chain_id) => {
             Finding::good(CHAIN_ID, about, format!("chain ID {chain_id}"))
