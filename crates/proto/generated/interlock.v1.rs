@@ -858,7 +858,7 @@ pub struct Heartbeat {
     #[prost(message, optional, tag = "5")]
     pub report: ::core::option::Option<SignerReport>,
     /// The node need not answer this heartbeat. After the first such heartbeat, it sends a HeartbeatAck by itself whenever
-    /// its leader changes.
+    /// its answer changes.
     #[prost(bool, tag = "6")]
     pub needs_no_ack: bool,
     /// Until the next heartbeat, a KeyUpdate whose only news is an approval may wait for the next HeartbeatAck.
@@ -1104,6 +1104,10 @@ pub struct HeartbeatAck {
     /// Until the next HeartbeatAck, heartbeats may leave out `signatures`. All signers of this node get them from a leader.
     #[prost(bool, tag = "4")]
     pub needs_no_signatures: bool,
+    /// Until the next HeartbeatAck, so many milliseconds may lie between two heartbeats while the signer has no news.
+    /// With `needs_no_signatures`, positions within one height are no news. Zero: only `rest_ms` counts.
+    #[prost(uint64, tag = "5")]
+    pub idle_ms: u64,
 }
 /// The lease and progress of one key, as applied by this node.
 #[derive(Clone, PartialEq, ::prost::Message)]
