@@ -23,7 +23,8 @@ fn fault() -> impl Strategy<Value = Fault> {
     prop_oneof![
         4 => (0..4_usize).prop_map(SignerDown),
         3 => (validator(), select(&[3, 6, u64::MAX])).prop_map(|(number, every)| VotesLost(number, every)),
-        2 => (validator(), select(&[Standing::Jailed, Standing::NotInSet])).prop_map(|(number, it)| Outside(number, it)),
+        2 => (validator(), select(&[Standing::Jailed, Standing::NotInSet]))
+            .prop_map(|(number, it)| Outside(number, it)),
         3 => validator().prop_map(Blind),
         1 => validator().prop_map(Pause),
         1 => Just(PagerDown),
@@ -61,7 +62,11 @@ impl Truth {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), max_shrink_iters: 20, ..ProptestConfig::with_cases(96) })]
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(1),
+        max_shrink_iters: 20,
+        ..ProptestConfig::with_cases(96)
+    })]
 
     /// Each fault has a start, a length, and the period of its flapping.
     #[test]
@@ -76,7 +81,9 @@ proptest! {
         let mut was_pager_down = false;
 
         for look in 1..300_u32 {
-            let is_on = |from: u32, length: u32, period: u32| (from..from + length).contains(&look) && ((look - from) / period).is_multiple_of(2);
+            let is_on = |from: u32, length: u32, period: u32| {
+                (from..from + length).contains(&look) && ((look - from) / period).is_multiple_of(2)
+            };
             let faults: Vec<Fault> = spans.iter().filter(|it| is_on(it.1, it.2, it.3)).map(|it| it.0).collect();
             fleet.leader.take_if(|_| elections.contains(&look));
             let pages = fleet.run(2, &faults);
@@ -96,7 +103,8 @@ proptest! {
                 covered_at[number] = incident.as_ref().map(|_| lost_at);
 
                 if truth.seen_for >= PAGED_WITHIN && !faults.contains(&PagerDown) {
-                    let covering = fleet.pager.open.iter().filter(|(name, it)| Some(*name) == incident.as_ref() || it.subject.id() == key);
+                    let open = fleet.pager.open.iter();
+                    let covering = open.filter(|(name, it)| Some(*name) == incident.as_ref() || it.subject.id() == key);
                     prop_assert_eq!(covering.count(), 1, "{}: validator {}", look, number);
                 }
             }

@@ -68,7 +68,7 @@ impl Alarms {
         }
     }
 
-    /// Call this while it is not. It keeps its records, because it may lead again before it hears another leader.
+    /// Call this while it is not. It keeps its records, because it may lead again before it gets newer ones.
     pub(crate) fn follow(&self) {
         let mut inner = self.inner.lock();
         inner.leads = false;
