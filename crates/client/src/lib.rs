@@ -35,6 +35,7 @@ mod operator_backup;
 mod operator_failover;
 mod operator_keys;
 mod operator_many;
+mod operator_webhook;
 mod report;
 mod reserve;
 mod session;

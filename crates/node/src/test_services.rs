@@ -101,7 +101,7 @@ impl LoneNode {
             revocations: store.revocations,
             memory: Memory::default(),
         };
-        let shared = Shared::new(health, store.audit, stopping);
+        let shared = Shared::new(health, store.audit, Vec::new(), stopping);
         Self { shared: Arc::new(shared), _stop: stop }
     }
 

@@ -1,6 +1,7 @@
 //! `interlock node`: formats and runs a guard node.
 
 mod recover;
+mod test_webhook;
 
 use crate::error::classify::stop_code;
 use crate::error::start::at_start;
@@ -16,7 +17,7 @@ use interlock_command::logging::args::ExportArgs;
 use interlock_command::logging::{self, LogFormat};
 use interlock_command::service::{as_service_user, notify_ready};
 use interlock_command::shutdown::{end_within, survive_hangup, wait_for_shutdown};
-use interlock_node::{NodeConfig, TestWebhookError};
+use interlock_node::NodeConfig;
 use interlock_proto::Role;
 use recover::NodeRecoverArgs;
 use serde::Serialize;
@@ -35,13 +36,7 @@ pub(crate) enum NodeCommand {
     /// Create the first node of a new cluster from a survivor, after the loss of a majority; prints the new cluster ID
     Recover(Box<NodeRecoverArgs>),
     /// Send a test message to the webhook of this node
-    TestWebhook {
-        /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
-        #[arg(long, value_name = "FILE")]
-        config: Option<PathBuf>,
-        #[command(flatten)]
-        output: OutputFormat,
-    },
+    TestWebhook(test_webhook::TestWebhookArgs),
 }
 
 #[derive(Debug, Args)]
@@ -82,7 +77,7 @@ pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
         NodeCommand::Format(args) => format(args),
         NodeCommand::Start(args) => start(args).await,
         NodeCommand::Recover(args) => recover::run(args).await,
-        NodeCommand::TestWebhook { config, output } => test_webhook(config.as_deref(), *output).await,
+        NodeCommand::TestWebhook(args) => test_webhook::run(args).await,
     }
 }
 
@@ -152,25 +147,6 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Programs rely on the JSON names.
-#[derive(Debug, Serialize)]
-struct TestedWebhookView {
-    sent_to: String,
-}
-
-async fn test_webhook(named: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
-    let (file, config) = read(&ConfigKind::Node.path(named)?)?;
-    match interlock_node::test_webhook(&config).await {
-        Ok(sent_to) => output::show(format, &TestedWebhookView { sent_to }, |view| {
-            format!("sent to {}: check that the message arrived\n", view.sent_to)
-        }),
-        Err(error @ TestWebhookError::NotDelivered(_)) => {
-            Err(CliError::caused(&codes::WEBHOOK_TEST, "the test message did not reach the webhook", error))
-        }
-        Err(error) => Err(file.wrong(error.to_string()).into()),
-    }
-}
-
 pub(crate) fn read(path: &Path) -> Result<(ConfigFile, NodeConfig), CliError> {
     let (file, mut config) = ConfigFile::read::<NodeConfig>(path)?;
     config.check().map_err(|error| file.wrong(error.to_string()))?;
@@ -204,6 +180,9 @@ fn check_start(path: &Path) -> Result<String, CliError> {
         return Err(file.wrong(format!("node_id is {node_id}, but tls.cert belongs to {identity}")).into());
     }
     interlock_node::check_start(&config).map_err(|error| file.wrong(error.to_string()))?;
+    for warning in config.webhook.iter().filter_map(interlock_node::config::Webhook::filter_warning) {
+        output::note(&format!("warning: {}: webhook: {warning}", path.display()));
+    }
     Ok(format!("{identity}, {} member(s)", config.member.len()))
 }
 

@@ -1,6 +1,6 @@
 //! `interlock node test-webhook`: an operator sees whether alarms would arrive, before there is one.
 
-use crate::guard::write_node;
+use crate::guard::{Guard, write_node};
 use crate::support::Scratch;
 use interlock_testkit::http_server::{Server, response};
 
@@ -28,4 +28,16 @@ fn a_test_message_arrives_or_the_answer_is_shown() {
             ended.stderr.contains("IL-0190") && ended.stderr.contains("403 Forbidden: invalid_token");
         assert_eq!(refused, code == 3, "{ended:?}");
     }
+}
+
+#[test]
+fn a_section_that_the_running_node_has_not_read_fails_the_test() {
+    let guard = Guard::start();
+    let receiver = Server::start(|_| response("200 OK", ""));
+    let without = std::fs::read_to_string(guard.scratch.path("node.toml")).unwrap();
+    guard.scratch.write("node.toml", &format!("{without}\n[webhook]\nurl = '{}'\n", receiver.url()));
+
+    let error = guard.refused("node test-webhook --running", 3, "IL-0190");
+    assert!(error.contains("guard node 1 runs without [webhook]"), "{error}");
+    assert!(receiver.end().is_empty());
 }

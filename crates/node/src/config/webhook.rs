@@ -1,6 +1,7 @@
 //! Settings for posting alarms. The address can contain a secret, so it is never printed.
 
 use crate::config::{ConfigError, refuse};
+use interlock_core::KeyPattern;
 use interlock_health::Severity;
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_telemetry::post::{Options, Poster, TargetError, check};
@@ -160,6 +161,16 @@ impl Webhook {
         severity <= least && (keys.peek().is_none() || keys.any(is_wanted))
     }
 
+    /// Names a filter of keys that can match no key.
+    pub fn filter_warning(&self) -> Option<String> {
+        if self.keys.as_ref().is_some_and(Vec::is_empty) {
+            return Some("keys is empty, so this receiver gets no alarm about a key".to_owned());
+        }
+        let mut patterns = self.keys.iter().flatten().chain(&self.except_keys);
+        let error = patterns.find_map(|text| KeyPattern::parse(text).err())?;
+        Some(format!("{error}; write each name in its own quotes"))
+    }
+
     pub(super) fn check_all(all: &[Self]) -> Result<(), ConfigError> {
         if all.len() > RECEIVERS_MAX {
             return refuse(format!(
@@ -277,12 +288,9 @@ impl Webhook {
     }
 }
 
+/// A text that is no pattern matches no key. Released nodes start with such a text, so it is no error.
 fn matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let rest = name.strip_prefix(parts.next().unwrap_or_default());
-    let Some(last) = parts.next_back() else { return pattern == name };
-    let rest = rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)));
-    rest.is_some_and(|rest| rest.ends_with(last))
+    KeyPattern::parse(pattern).is_ok_and(|pattern| pattern.matches(name))
 }
 
 /// Reads `[webhook]` or `[[webhook]]`. An untagged enum would lose the name of a wrong setting.
@@ -356,6 +364,14 @@ mod tests {
         ] {
             assert_eq!(parse(text).check(), Ok(()), "{text}");
         }
+    }
+
+    #[test]
+    fn a_filter_that_can_match_no_key_gets_a_warning() {
+        for text in ["keys = []", "keys = ['osmosis, juno']", "except_keys = ['']"] {
+            assert!(parse(text).filter_warning().is_some(), "{text}");
+        }
+        assert_eq!(parse("keys = ['juno-*']").filter_warning(), None);
     }
 
     #[test]

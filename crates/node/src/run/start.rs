@@ -162,7 +162,7 @@ pub async fn start_on(
         memory: Memory::default(),
     };
     health.set_leaderless(health.disk.was_leaderless());
-    let shared = Arc::new(Shared::new(health, store.audit.clone(), stopping.clone()));
+    let shared = Arc::new(Shared::new(health, store.audit.clone(), config.webhook.clone(), stopping.clone()));
     let address = |listener: &Listener, asked| listener.local_addr().unwrap_or(asked);
     let at = (address(&peers, config.listen.peers), address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();

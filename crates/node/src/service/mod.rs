@@ -57,7 +57,7 @@ pub(crate) use rules::{raise_once, raise_to};
 pub(crate) use team::Team;
 
 use crate::cluster::Cluster;
-use crate::config::Failover;
+use crate::config::{Failover, Webhook};
 use crate::failover::drain::Drains;
 use crate::failover::{Executor, Findings, Surveyor};
 use crate::health::Monitor;
@@ -90,6 +90,7 @@ pub(crate) struct Shared {
     pub(crate) tls: TlsMaterial,
     pub(crate) revocations: Arc<RevocationFile>,
     pub(crate) settings: Failover,
+    pub(crate) webhook: Vec<Webhook>,
     pub(crate) drains: Arc<Drains>,
     pub(crate) executor: Arc<Executor>,
     /// Of the split keys that this node was asked for as the leader.
@@ -115,7 +116,12 @@ impl Shared {
     }
 
     /// Starts the proposer. The services use the same parts as `health`.
-    pub(crate) fn new(health: Monitor, audit: AuditReader, stopping: watch::Receiver<bool>) -> Self {
+    pub(crate) fn new(
+        health: Monitor,
+        audit: AuditReader,
+        webhook: Vec<Webhook>,
+        stopping: watch::Receiver<bool>,
+    ) -> Self {
         let Cluster { raft, state, leadership, .. } = &*health.cluster;
         let asker = PeerAsker { tls: health.tls.clone(), peers: Arc::clone(&health.peers) };
         let proposals = Arc::clone(&health.metrics.proposals);
@@ -143,6 +149,7 @@ impl Shared {
             settings: health.settings.clone(),
             drains: Arc::clone(&executor.drains),
             executor,
+            webhook,
             paces: Mutex::default(),
             region: health.region.clone(),
             started_at: Instant::now(),

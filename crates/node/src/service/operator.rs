@@ -421,6 +421,13 @@ impl Operator for OperatorService {
         Ok(Response::new(v1::NoteBackupResponse {}))
     }
 
+    async fn test_webhook(&self, request: Request<v1::TestWebhookRequest>) -> Reply<v1::TestWebhookResponse> {
+        caller(&request, CHANGE)?;
+        let local = self.shared.local;
+        let cluster = local.cluster.to_string();
+        Ok(Response::new(crate::webhook::test_receivers(&self.shared.webhook, &cluster, local.node_id).await))
+    }
+
     type EventsStream = super::events::EventStream;
 
     async fn events(&self, request: Request<v1::EventsRequest>) -> Reply<Self::EventsStream> {

@@ -37,6 +37,7 @@ use tokio::sync::mpsc;
 use unsent::UnsentAlarms;
 
 pub(crate) use heartbeat::beat;
+pub(crate) use test_post::test_receivers;
 pub use test_post::{TestWebhookError, test_webhook};
 
 /// Pause between two looks at the alarms. Alarms that are raised close together are sent together.

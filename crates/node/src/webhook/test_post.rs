@@ -4,6 +4,7 @@ use super::link::Link;
 use super::message::Post;
 use crate::config::{NodeConfig, Webhook, WebhookError};
 use crate::wall_clock::unix_ms;
+use interlock_proto::v1::TestWebhookResponse;
 use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
@@ -26,15 +27,26 @@ pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookErro
     Webhook::check_secrets(&config.webhook)?;
 
     let cluster = config.cluster_id.as_deref().unwrap_or("without cluster_id in node.toml");
-    let outcomes = test_receivers(&config.webhook, cluster, config.node_id).await;
-    let addresses: Result<Vec<_>, _> = outcomes.into_iter().collect();
-    Ok(addresses.map_err(TestWebhookError::NotDelivered)?.join(", "))
+    let result = test_receivers(&config.webhook, cluster, config.node_id).await;
+    if !result.failures.is_empty() {
+        return Err(TestWebhookError::NotDelivered(result.failures.join("; ")));
+    }
+    Ok(result.sent_to.join(", "))
 }
 
-/// Posts to all receivers at the same time. Returns the address of each one, or why it failed.
-pub(crate) async fn test_receivers(all: &[Webhook], cluster: &str, node: u64) -> Vec<Result<String, String>> {
+/// Posts to all receivers at the same time.
+pub(crate) async fn test_receivers(all: &[Webhook], cluster: &str, node: u64) -> TestWebhookResponse {
     let post = Post::test(cluster.to_owned(), node, "sent by `interlock node test-webhook`", unix_ms());
-    futures::future::join_all(all.iter().map(|settings| test_one(settings, &post))).await
+    let tests: Vec<_> = all.iter().map(|settings| test_one(settings, &post)).collect();
+
+    let mut result = TestWebhookResponse::default();
+    for outcome in futures::future::join_all(tests).await {
+        match outcome {
+            Ok(address) => result.sent_to.push(address),
+            Err(why) => result.failures.push(why),
+        }
+    }
+    result
 }
 
 async fn test_one(settings: &Webhook, post: &Post) -> Result<String, String> {

@@ -80,6 +80,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/SetPrimary                                 o
     interlock.v1.Operator/SetSigners                                 o
     interlock.v1.Operator/ShowKey                                    ov
+    interlock.v1.Operator/TestWebhook                                o
     interlock.v1.Operator/UnfreezeKey                                o
     interlock.v1.Operator/UnfreezeKeys                               o
 ";

@@ -13,7 +13,8 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 /// Each method that an operator may call is in one of these three lists, or in [`about_key`].
-const REFUSED: &[&str] = &["ChangeMembers", "NoteBackup", "RaiseRules", "SaveBackup", "TransferLeader"];
+const REFUSED: &[&str] =
+    &["ChangeMembers", "NoteBackup", "RaiseRules", "SaveBackup", "TestWebhook", "TransferLeader"];
 const WITHOUT_KEYS: &[&str] = &["Check", "Members", "ServerReflectionInfo", "Watch", "WatchMembers"];
 const LISTS: &[&str] = &["AuditPage", "AuditTail", "EventTrail", "Events", "ListKeys", "NodeStatus"];
 

@@ -362,7 +362,15 @@ async fn nodes_run_without_their_secret_but_send_no_sign_of_life_until_they_have
     .await;
     assert!(outside.requests().is_empty(), "a sign of life, although no alarm can arrive");
 
+    let test = async |index| {
+        let answer = cluster.operator(index).test_webhook(v1::TestWebhookRequest {}).await.unwrap();
+        (answer.get_ref().sent_to.len(), answer.get_ref().failures.len())
+    };
     std::fs::write(&url_file, chat.url()).unwrap();
     chat.wait_for("alarm", "no standby is ready").await;
     eventually("a sign of life", async || outside.requests().iter().any(|it| it.what == "GET /")).await;
+
+    assert_eq!([test(0).await, test(1).await, test(2).await], [(2, 0); 3]);
+    std::fs::remove_file(&url_file).unwrap();
+    assert_eq!(test(0).await, (1, 1));
 }
