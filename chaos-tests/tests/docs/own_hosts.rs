@@ -27,8 +27,10 @@ fn chains_come_and_go_on_their_own_hosts() {
 fn walk(lab: Lab) {
     let machines = &Machines::new(lab, interlock().to_owned());
     run(machines, "you", "echo admin > ssh-user");
-    let _first = validators::start(machines, &validators::Key::write(machines, "alpha"));
+    let first = validators::start(machines, &validators::Key::write(machines, "alpha"));
     crate::install(machines, crate::FAR_APART);
+    // Two split keys are enough work for a small machine.
+    drop(first);
     let _juno = start_chain(machines, ("juno", 9), &JUNO, "127.0.0.1:26859");
     let _osmosis = start_chain(machines, ("osmosis", 8), &OSMOSIS, "127.0.0.1:26759");
     for (host, name) in [(JUNO[1], "juno"), (JUNO[2], "juno"), (OSMOSIS[1], "osmosis")] {
@@ -65,7 +67,7 @@ fn add(machines: &Machines, commands: &[&str]) {
     let calls = || fs::read_to_string(machines.home("you").join("ssh-calls")).unwrap();
     run(machines, "you", write);
     refuses(machines, &format!("{add} --authority absent"), "needs a certificate");
-    refuses(machines, &add.replace("26857", "26657"), "belongs to chain");
+    refuses(machines, &add.replace("26857", "26757"), "belongs to chain");
     refuses(machines, &format!("{add} --at-hieght 5"), "--at-hieght");
     assert!(!machines.directory(JUNO[0]).exists(), "bad input changes no machine");
 
