@@ -168,7 +168,7 @@ impl Life {
         }
         self.require_no_run(&self.key, 2, "missing or not retired")?;
         self.guard.insist("key freeze val-run-1 --reason restart")?;
-        self.guard.insist("key retire val-run-1 --reason restart --yes")?;
+        self.guard.insist("key retire val-run-1 --reason restart --yes --even-if-in-set")?;
         (self.key.name, self.key.testnet_run) = ("val", Some(2));
         self.add_last_key(&[&self.key], "--never-signed")?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
