@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use interlock_testkit::http_server::{Request, Server, response};
-use interlock_testkit::json;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, RunError};
 use interlock_testkit::stakechain::Node;
+use interlock_testkit::{http, json};
 use serde_json::{Value, json};
 
 use super::{FEW_BLOCKS, Life, Setup, wait_for_halt};
@@ -110,6 +110,7 @@ fn start_alertmanager(directory: &Path, token: &Path, pager: &Pager) -> Outcome<
             // By default, it listens for peers on all interfaces.
             .argument("--cluster.listen-address=")
             .start()?;
+    wait("Alertmanager", || require(http::get(address, "/-/ready")?.is_ok(), "not ready"))?;
     Ok((address, process))
 }
 
