@@ -13,7 +13,8 @@ use std::path::Path;
 /// Writes a request for the test, and waits for its answer. The names of hosts and the paths come from the environment.
 /// With `FAIL_AT`, the call of that number fails. With `FAIL_ON`, each call with that text fails.
 const ASK: &str = r#"
-if [ -n "${FAIL_AT-}" ] && echo >> "$ROOT/calls" && [ "$(wc -l < "$ROOT/calls")" = "$FAIL_AT" ]; then
+count() { flock 4 && echo >&4 && wc -l < "$ROOT/calls"; }
+if [ -n "${FAIL_AT-}" ] && [ "$(count 4>> "$ROOT/calls")" = "$FAIL_AT" ]; then
     echo "Connection closed" >&2; exit 255
 fi
 case "$*" in *"${FAIL_ON-no failure}"*) echo "Connection closed" >&2; exit 255;; esac
