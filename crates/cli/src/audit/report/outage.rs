@@ -39,12 +39,12 @@ pub(super) enum CauseKind {
     Restored,
     #[display("the validator was moving to Interlock")]
     Added,
+    #[display("a fault")]
+    Alarm,
     #[display("a drill")]
     Drill,
     #[display("a failover by an operator")]
     Failover,
-    #[display("a fault")]
-    Alarm,
     #[display("the votes were signed, but did not reach the blocks")]
     Late,
     #[display("a fault that led to a failover")]
@@ -114,7 +114,7 @@ pub(super) fn outages(stretches: &[Stretch], causes: &[&Cause]) -> Vec<Outage> {
     while let Some(group) = groups.next() {
         let (first, last) = (&group[0], &group[group.len() - 1]);
         if !is_lost(first) {
-            good_ms = if first.outcome.is_some() { first.last_ms } else { good_ms };
+            good_ms = first.last_ms;
             continue;
         }
 
@@ -198,6 +198,13 @@ mod tests {
                 assert_eq!(found, seconds.contains(&second).then_some(kind), "{entry:?} at {second} s");
             }
         }
+    }
+
+    #[test]
+    fn an_alarm_explains_more_than_a_drill_just_before() {
+        let drill = Cause::of(&moved(MoveCause::Drill), 96_000).unwrap();
+        let alarm = Cause::of(&Entry::Alarm("down".into()), 112_000).unwrap();
+        assert_eq!(kind_of(Outcome::Missed, &[&drill, &alarm]), Some(CauseKind::Alarm));
     }
 
     #[test]
