@@ -3,16 +3,18 @@
 use crate::causes::link_key;
 use crate::incident::Open;
 use crate::key::{KeyFacts, KeyHealth};
-use crate::kind::Kind;
+use crate::kind::{Kind, Source};
 use crate::problem::{Problem, Severity, Subject};
 use crate::sight::{Sight, describe};
-use interlock_core::{ChainIdentity, KeyId, KeyName, KeyRecord, KeyState};
+use interlock_core::{KeyId, KeyName, KeyRecord, KeyState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Most keys that are listed for each kind of problem. Further ones are counted.
 pub const LISTED_MAX: usize = 200;
+/// The same for what the failure detector finds, and for the names of the keys that are only counted.
+const NAMED_MAX: usize = 1_000;
 /// A validator node of a fast chain is often some heights behind for a moment.
 const BEHIND_AFTER: Duration = Duration::from_secs(5);
 
@@ -52,8 +54,8 @@ struct Tally {
     listed: usize,
     /// It stands for all keys that are only counted.
     more: Option<Problem>,
-    /// `more` names one key of each of these chains, for the filters of receivers.
-    chains: Vec<Arc<ChainIdentity>>,
+    /// How many of those are not expected.
+    unexpected: usize,
 }
 
 impl Tally {
@@ -74,10 +76,9 @@ impl Tally {
         }
 
         more.lasted = more.lasted.max(problem.lasted);
-        if self.chains.len() < LISTED_MAX && !self.chains.contains(&record.chain) {
-            self.chains.push(Arc::clone(&record.chain));
-            more.keys.push(record.name.clone());
-        }
+        self.unexpected += 1;
+        // Without names, it passes the filter of each receiver.
+        if self.unexpected <= NAMED_MAX { more.keys.push(record.name.clone()) } else { more.keys.clear() }
     }
 }
 
@@ -149,9 +150,11 @@ impl Assessment {
         tally.count += 1;
         tally.announced += usize::from(problem.is_announced);
 
+        let is_detected = problem.kind.source() == Source::Detector || problem.kind == Kind::SignedUnapproved;
+        let listed_max = if is_detected { NAMED_MAX } else { LISTED_MAX };
         if self.open.alarms.contains_key(&(facts.key, problem.kind)) {
             self.of_keys.push(problem);
-        } else if tally.listed < LISTED_MAX {
+        } else if tally.listed < listed_max {
             tally.listed += 1;
             self.of_keys.push(problem);
         } else {

@@ -1,6 +1,6 @@
 //! Finds the problems that follow from another one, so that an operator reads one cause instead of its symptoms.
 
-use crate::kind::Kind;
+use crate::kind::{Kind, Source};
 use crate::problem::{Problem, Subject, first_few};
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
         of_signers.iter().find(|it| kind.is_none_or(|kind| kind == it.kind)).map(Problem::id)
     };
 
-    for problem in problems {
+    for problem in problems.iter_mut() {
         problem.cause = match problem.kind {
             Kind::HolderGone
             | Kind::HolderSilent
@@ -34,6 +34,16 @@ pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
             | Kind::MissingBlocks => stop.clone().filter(|(kind, _)| *kind != problem.kind),
             _ => None,
         };
+    }
+
+    // With many keys, the problem between the signer and a finding of the failure detector is only counted.
+    let between = problems.iter().find(|it| Some(it.id()) == stop);
+    if let Some(first) = between.and_then(|it| it.cause.clone()) {
+        for problem in
+            problems.iter_mut().filter(|it| it.kind.source() == Source::Detector && it.cause == stop)
+        {
+            problem.cause = Some(first.clone());
+        }
     }
 }
 

@@ -63,9 +63,11 @@ impl Course {
     pub(crate) fn observe(&mut self, facts: &KeyFacts<'_>, now: Instant) {
         let mut is_watched = false;
         if let Some(chain) = facts.chain {
-            // A follower has only the blocks.
-            let has_signed = chain.blocks.last().is_some_and(|block| block.outcome == Outcome::Signed);
-            self.was_in_set |= has_signed || chain.standing == Some(Standing::InSet);
+            // A follower has only the blocks. At its first look, the validator may have left already.
+            let unseen = if self.epoch.is_none() { chain.blocks.len() } else { 1 };
+            let mut blocks = chain.blocks.iter().rev().take(unseen);
+            let had_duty = blocks.any(|it| !matches!(it.outcome, Outcome::NotInSet | Outcome::Jailed));
+            self.was_in_set |= had_duty || chain.standing == Some(Standing::InSet);
             is_watched = chain.standing.is_some() || chain.blind.is_some() && !chain.is_unwatched;
             is_watched |= !chain.nodes.is_empty();
         }

@@ -1,7 +1,7 @@
 //! Puts each subject with an alarm into one incident, and takes it out after it was seen healthy.
 //!
 //! A subject stays in its incident, whatever its problems become. It pages again only if it gets worse: from a warning
-//! to critical, or to a possible double sign.
+//! to critical, or to a possible double sign. So does a second outage, while the first still counts for the jail.
 
 use super::{Alarm, AlarmId, Look, Member, Open};
 use crate::{Kind, Severity, Subject};
@@ -23,14 +23,24 @@ pub(super) fn release(open: &mut Open, look: &Look<'_>, elapsed: Duration) {
     let present: Vec<_> = present.map(|it| ((it.subject.id(), it.kind), Alarm::of(it, None))).collect();
 
     let mut troubled: BTreeMap<KeyId, Vec<&Alarm>> = BTreeMap::new();
+    let mut failing = BTreeSet::new();
     for (&(id, kind), alarm) in open.alarms.iter().chain(present.iter().map(|(id, alarm)| (id, alarm))) {
         if open.members.get(&id).is_some_and(|member| keeps(member, kind, alarm)) {
             troubled.entry(id).or_default().push(alarm);
+            if kind != Kind::JailNear {
+                failing.insert(id);
+            }
         }
     }
 
     open.members.retain(|id, member| {
         let Some(sight) = look.keys.sight(&member.subject) else { return false };
+        if !failing.contains(id) && !sight.is_recovering {
+            member.recovered_for += elapsed;
+        } else if member.recovered_for < QUIET {
+            member.recovered_for = Duration::ZERO;
+        }
+
         if let Some(alarms) = troubled.get(id) {
             member.healthy_for = Duration::ZERO;
             member.keys.clear();
@@ -75,10 +85,16 @@ fn rank(severity: Severity, kind: Kind) -> (Severity, bool) {
 fn newcomer(open: &Open, id: KeyId, due: &BTreeSet<AlarmId>, look: &Look<'_>) -> Option<Member> {
     let cause_of = |alarm: &Alarm| open.alarms.get_key_value(&alarm.cause.filter(|cause| cause.0 != id)?);
     let alarms = open.alarms_of(id).filter(|(id, alarm)| due.contains(id) && alarm.needs_incident(id.1));
-    let (&(_, kind), alarm) =
-        alarms.min_by_key(|((_, kind), it)| (rank(it.severity, *kind), cause_of(it).is_none()))?;
-    if open.members.get(&id).is_some_and(|it| rank(it.severity, it.kind) <= rank(alarm.severity, kind)) {
-        return None;
+    let (&(_, kind), alarm) = alarms.min_by_key(|((_, kind), it)| {
+        (rank(it.severity, *kind), cause_of(it).is_none(), *kind == Kind::JailNear)
+    })?;
+    if let Some(member) = open.members.get(&id) {
+        let is_outage = alarm.severity == Severity::Critical && kind != Kind::JailNear;
+        let is_worse = rank(alarm.severity, kind) < rank(member.severity, member.kind);
+        let is_second = is_outage && member.recovered_for >= QUIET;
+        if !is_worse && !is_second {
+            return None;
+        }
     }
 
     let (owner, kind) = match cause_of(alarm) {
@@ -103,6 +119,7 @@ fn newcomer(open: &Open, id: KeyId, due: &BTreeSet<AlarmId>, look: &Look<'_>) ->
         keys: alarm.keys.clone(),
         joined_at: Some(look.now),
         healthy_for: Duration::ZERO,
+        recovered_for: Duration::ZERO,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Alarm, AlarmId, Member, Open};
 use crate::problem::first_few;
-use crate::{Kind, Severity, Subject};
+use crate::{Kind, Severity, Source, Subject};
 use interlock_core::{KeyId, KeyName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -125,11 +125,15 @@ fn text(open: &Open, members: &[&Member]) -> String {
     let owner = &members[0].owner;
     let own = first_few(sorted_alarms(open, owner).iter().map(|(_, alarm)| &alarm.text), "; ");
     let others = members.iter().filter(|member| member.subject != *owner);
-    let others: Vec<&Alarm> =
-        others.filter_map(|it| Some(sorted_alarms(open, &it.subject).first()?.1)).collect();
+    let mut others: Vec<_> =
+        others.filter_map(|it| sorted_alarms(open, &it.subject).first().copied()).collect();
+    // More keys are listed for the failure detector than for other kinds. They must not count twice.
+    if others.iter().any(|(kind, it)| matches!(it.subject, Subject::MoreKeys(_)) && kind.stops_signing()) {
+        others.retain(|(kind, _)| kind.source() != Source::Detector);
+    }
 
-    let count: usize = others.iter().map(|alarm| alarm.subject.count()).sum();
-    let effects = first_few(others.iter().copied().map(line), "; ");
+    let count: usize = others.iter().map(|(_, alarm)| alarm.subject.count()).sum();
+    let effects = first_few(others.iter().map(|(_, alarm)| line(alarm)), "; ");
     match (own.is_empty(), count) {
         (true, 0) => members[0].text.clone(),
         (true, _) => format!("{count} affected: {effects}"),

@@ -74,6 +74,17 @@ impl Notifier {
         messages
     }
 
+    /// For a former leader. A successor of an older release knows no incidents, and would never end them.
+    pub fn end_abandoned(&mut self, open: &Open) -> Vec<(Change, Notice)> {
+        let is_over = |id: &AlarmId, sent: &mut Sent| {
+            let notice = &sent.notice;
+            let mut alarms = notice.covers.iter().chain([&id.0]).flat_map(|subject| open.alarms_of(*subject));
+            let lasts = alarms.any(|(_, alarm)| alarm.severity <= notice.severity);
+            notice.paged_at_ms.is_some() && !lasts && open.members.values().all(|it| it.incident() != *id)
+        };
+        self.sent.extract_if(.., is_over).map(|(_, sent)| (Change::End, sent.notice)).collect()
+    }
+
     fn update(
         &mut self,
         id: AlarmId,

@@ -103,6 +103,8 @@ pub struct Member {
     /// `None`: under an earlier leader.
     pub(super) joined_at: Option<Instant>,
     pub(super) healthy_for: Duration,
+    /// For how long only the count of earlier missed blocks has kept it. After the quiet time, that outage is over.
+    pub(super) recovered_for: Duration,
 }
 
 impl Member {
@@ -137,6 +139,7 @@ impl Member {
             keys: Vec::new(),
             joined_at: None,
             healthy_for: Duration::ZERO,
+            recovered_for: Duration::ZERO,
         })
     }
 }

@@ -144,7 +144,11 @@ impl Validator {
             is_announced: faults.contains(&Fault::Announced(self.number)),
         };
         self.history.observe(&facts, now);
-        all.add_key(&facts, self.history.assess(&facts, now));
+        let mut health = self.history.assess(&facts, now);
+        if !holder.is_ready && !facts.is_announced {
+            health.problems.push(Problem::of(Kind::NoCandidate, &self.subject(), "no standby is ready"));
+        }
+        all.add_key(&facts, health);
     }
 }
 
@@ -182,7 +186,7 @@ pub(crate) const ALL: Audience<'_> = Audience { wants: &|_, _: &[KeyName]| true,
 /// An election loses all of it.
 pub(crate) struct Leader {
     pub(crate) incidents: Incidents,
-    notifier: Notifier,
+    pub(crate) notifier: Notifier,
     first_seen: FirstSeen<(Kind, Subject)>,
     unsent: Vec<(Change, Notice)>,
 }

@@ -4,7 +4,7 @@ use crate::fleet::Fault::{self, *};
 use crate::fleet::{ALL, CRITICAL, Fleet, Validator, name, signer};
 use interlock_core::events::AlarmRecord;
 use interlock_core::{KeyName, KeyState};
-use interlock_health::incident::{Alarm, Audience, Change, Style};
+use interlock_health::incident::{Alarm, Audience, Change, Open, Style};
 use interlock_health::{Kind, LISTED_MAX, Problem, Severity, Standing, Subject};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -195,14 +195,15 @@ fn announced_work_pages_only_after_its_time_or_for_what_it_does_not_explain() {
 
 #[test]
 fn a_lost_signer_is_one_short_message_and_few_records_however_many_keys_it_has() {
-    let mut fleet = Fleet::new(1_000, 1, ALL);
+    let mut fleet = Fleet::new(1_100, 1, ALL);
     assert_eq!(fleet.run(24, &[SignerDown(1)]), ["signer s1/signer_disconnected"]);
     assert_eq!(fleet.run(24, &[SignerDown(0), SignerDown(1)]), ["signer s0/signer_disconnected"]);
-    assert!(fleet.logged().len() < 4 * LISTED_MAX);
+    let alarms = |kind: Kind| fleet.logged().iter().filter(|it| it.id.1 == kind.label()).count();
+    assert_eq!([Kind::HolderNotHeard, Kind::NoCandidate].map(alarms), [LISTED_MAX + 1, 1_001]);
 
     let [_, (_, notice)] = &fleet.pager.messages[..] else { panic!("{:?}", fleet.pager.messages) };
-    assert!(notice.text.contains("1000 affected") && notice.text.len() < 300, "{}", notice.text);
-    let context = "host 192.0.2.1, 0 of 1000 keys can sign; \
+    assert!(notice.text.contains("1100 affected") && notice.text.len() < 300, "{}", notice.text);
+    let context = "host 192.0.2.1, 0 of 1100 keys can sign; \
                    k0 on chain chain does not sign, s0 at 192.0.2.1 holds the lease, s1 is not ready";
     assert_eq!((notice.severity, notice.context.as_deref()), (Severity::Critical, Some(context)));
 }
@@ -221,7 +222,8 @@ fn many_failures_are_one_page_also_without_a_known_cause() {
         fleet.pager.messages[0].1.context.as_ref().unwrap().contains("can sign, s1 got the lease 20 s ago")
     );
 
-    let mut fleet = Fleet::new(LISTED_MAX + 9, 1, ALL);
+    let wants = &|_: Severity, keys: &[KeyName]| keys.iter().any(|key| key.as_str() == "k205");
+    let mut fleet = Fleet::new(LISTED_MAX + 9, 1, Audience { wants, ..ALL });
     for validator in &mut fleet.validators {
         validator.record.state = KeyState::Frozen { reason: "stolen".parse().unwrap() };
     }
@@ -309,4 +311,28 @@ fn an_inherited_problem_ends_only_when_this_leader_could_have_found_it() {
     assert_eq!(fleet.pager.messages, []);
     fleet.run(2, &[]);
     assert!(matches!(&fleet.pager.messages[..], [(Change::End, notice)] if notice.kind == Kind::Refused));
+}
+
+#[test]
+fn a_former_leader_ends_the_incident_that_an_older_successor_does_not_know() {
+    let mut fleet = Fleet::new(1, 1, CRITICAL);
+    fleet.run(20, &[SignerDown(0), SignerDown(1)]);
+    let mut notifier = fleet.leader.take().unwrap().notifier;
+    let open = Open::from_records(&fleet.logged());
+
+    assert_eq!(notifier.end_abandoned(&Open { members: open.members, ..Open::default() }), []);
+    assert_eq!(notifier.end_abandoned(&Open { alarms: open.alarms, ..Open::default() }), []);
+    assert!(matches!(notifier.end_abandoned(&Open::default())[..], [(Change::End, _)]));
+}
+
+#[test]
+fn a_second_outage_pages_while_the_first_still_counts_for_the_jail() {
+    let mut fleet = Fleet::new(1, 1, CRITICAL);
+    let key = fleet.validators[0].subject();
+    fleet.problems.push(Problem::new(Severity::Critical, Kind::JailNear, &key, "100 more"));
+    for _ in 0..2 {
+        assert_eq!(fleet.run(100, &[VotesLost(0, 6)]).len(), 1);
+        assert_eq!(fleet.run(200, &[]), NONE);
+        assert_eq!(fleet.pager.open.len(), 1);
+    }
 }

@@ -18,12 +18,13 @@ mod unsent;
 
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
-use crate::config::Webhook;
+use crate::config::{Format, Webhook};
 use crate::failover::Findings;
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
 use crate::wall_clock::unix_ms;
 use halts::Halts;
+use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::{AuditChain, KeyId, Verdict};
 use interlock_health::Severity;
 use interlock_health::incident::{Change, Notice, Notifier, Style};
@@ -198,7 +199,7 @@ impl AlarmPoster {
         }
         if !self.cluster.raft.is_leader() {
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
-            return;
+            return self.end_abandoned();
         }
 
         let messages = self.alarm_messages(now);
@@ -209,6 +210,17 @@ impl AlarmPoster {
         let mut post = self.new_post();
         self.unsent.take(&mut post, self.messages_max);
         self.send(post);
+    }
+
+    /// Until the rules are raised, the next leader can have an older release. PagerDuty ignores a second end.
+    fn end_abandoned(&mut self) {
+        let Some((_, notifier)) = &mut self.notifier else { return };
+        let may_be_mixed =
+            self.cluster.state.read(|applied| applied.state.rule_version()) <= RULES_WITH_EVENTS;
+        if may_be_mixed && self.settings.format == Format::PagerDuty && self.posts.capacity() > 0 {
+            let news = notifier.end_abandoned(&self.findings.alarms.known());
+            self.send(Post { messages: self.messages(news), ..self.new_post() });
+        }
     }
 
     fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
