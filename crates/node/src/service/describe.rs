@@ -3,7 +3,7 @@
 //! They need a certificate like all other services of this port, and every role may call them. While the state of a
 //! node is unconfirmed, it does not answer on this port at all. So the health changes only when the node stops.
 
-use crate::admission::caller::caller;
+use crate::admission::caller::allowed;
 use crate::stopping::stopped;
 use interlock_proto::v1::guard_server::GuardServer;
 use interlock_proto::v1::membership_server::MembershipServer;
@@ -42,7 +42,8 @@ pub(crate) fn add_reflection<L>(
 }
 
 fn any_role(request: Request<()>) -> Result<Request<()>, Status> {
-    caller(&request, &Role::ALL)?;
+    // Health and reflection say nothing about keys, so a limit does not matter.
+    allowed(request.extensions().get(), &Role::ALL)?;
     Ok(request)
 }
 

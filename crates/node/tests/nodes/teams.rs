@@ -69,7 +69,10 @@ impl Teams {
         let mut holder = Signer::connect(&cluster, "osmo-a", 1, &foreign.id).await;
         holder.wait_for_lease(1).await;
         let third = Signer::connect(&cluster, "third", 2, &unregistered.id).await;
-        third.heartbeat(1).await;
+        let report = request!(SignerReport { load_error: Some("chains/osmo-1.toml: key osmo-1.".into()) });
+        let heartbeat = request!(Heartbeat { report: Some(report) });
+        let kind = Some(v1::session_request::Kind::Heartbeat(heartbeat));
+        third.sessions[0].0.send(v1::SessionRequest { kind }).await.unwrap();
 
         let teams = Self { cluster, own, foreign, _signers: vec![holder, third] };
         for method in ["FreezeKey", "NoteExport", "Announce"] {
@@ -240,6 +243,12 @@ async fn each_method_has_a_decision_for_teams_and_keeps_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_list_has_the_own_key_and_nothing_of_the_other_team() {
     let teams = Teams::start().await;
+    eventually("the problem of the shared signer", async || {
+        let status = list(teams.team(Role::Viewer), "NodeStatus", None).await.unwrap();
+        status.contains("chains/[other]: key [other]").then_some(())
+    })
+    .await;
+
     for method in LISTS {
         eventually(method, async || {
             teams.shows_foreign(&list(teams.full(), method, None).await.unwrap()).then_some(())

@@ -52,7 +52,8 @@ impl Team {
         if self.cluster.state.read(|applied| applied.state.key_named(&name).is_some()) {
             return !self.who.covers(word);
         }
-        !self.sees_signer(word)
+        // A name can be the start of a file name, or the end of a sentence.
+        !self.sees_signer(word) || word.rsplit_once('.').is_some_and(|(stem, _)| self.is_foreign_name(stem))
     }
 
     /// Leaves the problems and the advice for this team. Returns the number of its idle keys.

@@ -1,6 +1,6 @@
 //! Certificates that are limited to keys (ADR 0049). The owner of such a certificate is a team.
 //!
-//! [`admit`] is the only way for a team into a handler. `targets` says what each request is about, this file decides
+//! [`admit`] is the only way for a team to any key. `targets` says what each request is about, this file decides
 //! whether the team may touch that, and `answers` what it may see. One foreign target refuses the whole request.
 
 mod answers;
