@@ -119,8 +119,9 @@ fn add_chains(machines: &Machines) -> [validators::Validators; 2] {
             }
             super::judge(machines, many_chains::PAGE, &block, &machines.run_block(&block));
         }
-        let shown = machines.run("you", "interlock key show osmosis").output;
-        assert!(shown.contains("alarm, and the key is frozen"), "{shown}");
+        let show = || machines.run("you", "interlock key show osmosis").output;
+        interlock_testkit::wait::until("a witness", || show().contains("alarm, and the key is frozen"));
+        let shown = show();
         assert_eq!(shown.contains("fingerprint"), !split.is_empty(), "{shown}");
         chain
     })

@@ -30,7 +30,7 @@ pub(crate) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: b
     Err(CliError::new(&codes::VALIDATOR_IN_SET, consequence))
 }
 
-fn standing(key: &v1::Key) -> Option<&str> {
+pub(crate) fn standing(key: &v1::Key) -> Option<&str> {
     key.condition.as_ref()?.activity.as_ref()?.chain.as_ref()?.standing.as_deref()
 }
 

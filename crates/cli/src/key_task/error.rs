@@ -25,6 +25,10 @@ pub(super) enum TaskError {
     NotActive { key: String, state: String },
     #[error("the guard cluster has other signers for {key}: run `interlock apply` first")]
     OtherSigners { key: String },
+    #[error(
+        "{key} is not frozen, and no witness has seen its validator leave the set. If this is the right key, add --even-if-in-set"
+    )]
+    MayBeNeeded { key: String },
     #[error("{key} is not healthy: fix what `interlock status` shows: {problem}")]
     NotHealthy { key: String, problem: String },
 

@@ -31,6 +31,9 @@ pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliE
         }
         in_set::check(&task.client, &record, options.even_if_in_set).await?;
     }
+    if may_be_needed(&state, in_set::standing(&record)) && !options.even_if_in_set {
+        return Err(TaskError::MayBeNeeded { key: name.clone() }.into());
+    }
     let secrets = if options.keep_secrets { "keep" } else { "delete" };
     options.confirm.confirm(&format!(
         "Retire key {name} of chain {}: it never signs again in this cluster. Its signers {secrets} their secrets.",
@@ -50,6 +53,12 @@ pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliE
     each(&machines, async |machine| delete(task, machine, options).await).await?;
     output::note(&format!("{name} is removed: delete its section from the keys file, and stop its nodes"));
     Ok(())
+}
+
+/// The script freezes the key itself. So an unknown standing must not count as one outside the set.
+pub(super) fn may_be_needed(state: &KeyState, standing: Option<&str>) -> bool {
+    !matches!(state, KeyState::Frozen | KeyState::Retired)
+        && !matches!(standing, Some("not_in_set" | "jailed" | "tombstoned"))
 }
 
 async fn delete_prepared(task: &Task, machine: &Machine) -> Result<(), TaskError> {

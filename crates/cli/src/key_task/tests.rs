@@ -5,9 +5,11 @@ use super::error::NodeProblem;
 use super::machine::{Facts, Machine};
 use super::node::Node;
 use super::options::Options;
+use super::remove::may_be_needed;
 use super::{WantedSigner, listed_signers, probe};
 use crate::apply::file::KeysFile;
 use crate::pki;
+use interlock_client::KeyState;
 use proptest::prelude::*;
 use std::path::Path;
 
@@ -160,4 +162,12 @@ fn a_machine_gets_only_a_longer_list_of_its_own_ca() {
     let (old, new) = lists();
     assert!(replaces_ca(&old, None) && replaces_ca(&new, Some(&old)));
     assert!(!replaces_ca(&old, Some(&new)) && !replaces_ca(&lists().1, Some(&old)));
+}
+
+#[test]
+fn an_active_key_is_needed_unless_it_is_known_to_be_outside_the_set() {
+    for (standing, is_needed) in [(None, true), (Some("in_set"), true), (Some("not_in_set"), false)] {
+        assert_eq!(may_be_needed(&KeyState::Active, standing), is_needed);
+        assert!(!may_be_needed(&KeyState::Retired, standing));
+    }
 }
