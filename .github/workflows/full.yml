@@ -21,12 +21,12 @@ jobs:
           - --only long-tests,packages,helm,watching
           - --only upgrade,chain-upgrade,chain-split-0.38,chain-split-1.0
           - --only chain,chain-0.37,chain-0.39,chain-0.40,chain-1.0,chain-horcrux
-          - --only witness,chain-life,pager,fleet,ethereum
+          - --only witness,chain-life,fleet,ethereum
           - --only power-cuts,power-cuts-ext4,power-cuts-xfs,bench-gate
           - --only planted-bugs
           - --only mutants
           - --only simulation,new-seeds-simulation
-          - --only slow-parts,chain-slow
+          - --only slow-parts,chain-slow,pager
           - --only solana
     runs-on: ubuntu-24.04
     timeout-minutes: 360

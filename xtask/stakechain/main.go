@@ -11,7 +11,9 @@ import (
 	cmtcfg "github.com/cometbft/cometbft/config"
 	dbm "github.com/cosmos/cosmos-db"
 	"github.com/cosmos/cosmos-sdk/client"
+	"github.com/cosmos/cosmos-sdk/client/flags"
 	"github.com/cosmos/cosmos-sdk/client/keys"
+	clienttx "github.com/cosmos/cosmos-sdk/client/tx"
 	"github.com/cosmos/cosmos-sdk/codec"
 	codectypes "github.com/cosmos/cosmos-sdk/codec/types"
 	"github.com/cosmos/cosmos-sdk/runtime"
@@ -19,6 +21,7 @@ import (
 	svrcmd "github.com/cosmos/cosmos-sdk/server/cmd"
 	servertypes "github.com/cosmos/cosmos-sdk/server/types"
 	"github.com/cosmos/cosmos-sdk/testutil/configurator"
+	sdk "github.com/cosmos/cosmos-sdk/types"
 	"github.com/cosmos/cosmos-sdk/types/module"
 	_ "github.com/cosmos/cosmos-sdk/x/auth"
 	_ "github.com/cosmos/cosmos-sdk/x/auth/tx/config"
@@ -30,6 +33,7 @@ import (
 	genutilcli "github.com/cosmos/cosmos-sdk/x/genutil/client/cli"
 	genutiltypes "github.com/cosmos/cosmos-sdk/x/genutil/types"
 	_ "github.com/cosmos/cosmos-sdk/x/slashing"
+	slashingtypes "github.com/cosmos/cosmos-sdk/x/slashing/types"
 	_ "github.com/cosmos/cosmos-sdk/x/staking"
 	"github.com/spf13/cobra"
 )
@@ -54,6 +58,22 @@ func newApp(logger log.Logger, db dbm.DB, options servertypes.AppOptions) server
 	return app
 }
 
+// The SDK has `slashing unjail` only through AutoCLI, which is a further module.
+func slashingCommand() *cobra.Command {
+	unjail := &cobra.Command{Use: "unjail", RunE: func(command *cobra.Command, _ []string) error {
+		context, err := client.GetClientTxContext(command)
+		if err != nil {
+			return err
+		}
+		message := &slashingtypes.MsgUnjail{ValidatorAddr: sdk.ValAddress(context.GetFromAddress()).String()}
+		return clienttx.GenerateOrBroadcastTxCLI(context, command.Flags(), message)
+	}}
+	flags.AddTxFlagsToCmd(unjail)
+	slashing := &cobra.Command{Use: "slashing"}
+	slashing.AddCommand(unjail)
+	return slashing
+}
+
 func main() {
 	var (
 		cdc      codec.Codec
@@ -72,6 +92,7 @@ func main() {
 	}}
 	tx := &cobra.Command{Use: "tx"}
 	basics.AddTxCommands(tx)
+	tx.AddCommand(slashingCommand())
 	root.AddCommand(genutilcli.InitCmd(basics, home), genutilcli.Commands(txConfig, basics, home), keys.Commands(), tx)
 	server.AddCommands(root, home, newApp, nil, func(*cobra.Command) {})
 	must(svrcmd.Execute(root, "", home))
