@@ -36,6 +36,16 @@ pub(crate) struct Followers {
     newest_index: u64,
 }
 
+impl Followers {
+    /// Beside the leader, no follower can be near. With many signers, measuring them would cost more than the votes.
+    fn must_measure(&self, node_id: u64, leader: Option<u64>) -> bool {
+        match leader.and_then(|leader| self.round_trips.get(&leader)) {
+            Some(took) if *took < MARGIN => leader == Some(node_id),
+            _ => true,
+        }
+    }
+}
+
 impl GuardClient {
     fn followers(&self) -> MutexGuard<'_, Followers> {
         self.leader.channels().followers.lock()
@@ -62,13 +72,14 @@ impl GuardClient {
     /// Measures in the background, if a call took long. A follower gets no round trip if it is of an older release, or
     /// concludes no commits.
     pub(crate) fn measure_if_slow(&self, took: Duration) {
+        let leader = self.leader.leader();
         let mut known = self.followers();
         if took < SLOW || known.measured_at.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
             return;
         }
         known.measured_at = Some(Instant::now());
         known.misses = 0;
-        for node_id in self.leader.channels().node_ids() {
+        for node_id in self.leader.channels().node_ids().filter(|id| known.must_measure(*id, leader)) {
             let client = self.clone();
             tokio::spawn(async move {
                 // The first call may have to connect.
@@ -141,5 +152,19 @@ impl GuardClient {
             _ => false,
         };
         Some(outcomes.enumerate().filter(is_new_permit).collect::<Vec<_>>()).filter(|all| !all.is_empty())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn followers_are_measured_unless_the_signer_is_beside_the_leader() {
+        let round_trips = BTreeMap::from([(1, MARGIN / 2), (2, MARGIN)]);
+        let known = Followers { round_trips, ..Followers::default() };
+        let measured = |leader| [1, 2, 3].map(|node_id| known.must_measure(node_id, leader));
+        assert_eq!(measured(Some(1)), [true, false, false]);
+        assert_eq!([Some(2), Some(3), None].map(measured), [[true; 3]; 3]);
     }
 }

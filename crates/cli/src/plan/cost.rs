@@ -15,7 +15,7 @@ const SIGNER_MB: [f64; 3] = [26.0, 28.0, 34.0];
 
 /// Those measurements have one holder and one standby for all chains.
 pub(super) const PAIR: u32 = 2;
-/// What each further signer adds, from `cargo xtask bench cost --signers`.
+/// What each further signer adds. `cargo xtask bench cost --signers` measures it.
 const SIGNER_KB_PER_S: f64 = 1.6;
 const GUARD_NODE_MB_PER_SIGNER: f64 = 0.1;
 
