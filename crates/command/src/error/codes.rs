@@ -78,7 +78,7 @@ codes! {
     41 UNAVAILABLE Unavailable "nothing was changed; check that the guard nodes run and that the [[guard]] addresses are right, then retry";
     42 OUTCOME_UNKNOWN Unknown "the change may have happened; check with `interlock key show` or `interlock cluster status` before you retry";
     43 NO_SUCH_KEY Refused "run `interlock key list` to see the names";
-    44 NOT_PERMITTED Refused "use an operator certificate for changes, and an operator or viewer certificate to read; beyond the keys of a team, use one without a limit";
+    44 NOT_PERMITTED Refused "use an operator certificate for changes, or a viewer certificate to read; a limit must include the key";
     45 ANSWER_UNREADABLE Failed "compare `interlock --version` here and on the guard nodes";
     46 NOT_POSSIBLE Refused "nothing was changed; fix the cause above, then retry";
     50 DEMO_FAILED Failed "retry on an idle machine; if it fails again, report the complete output";
