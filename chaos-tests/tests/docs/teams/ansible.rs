@@ -19,7 +19,7 @@ fn a_team_prepares_and_changes_its_hosts_with_the_playbook() {
     let refusal = |script: &str| site.try_run("osmosis", script).unwrap_err();
 
     let said = refusal(&format!("mv signer-osmosis-c.key away; {PLAY} --tags prepare"));
-    assert!(said.contains("Missing: /home/osmosis/signer-osmosis-c.key"), "{said}");
+    assert!(said.contains("/signer-osmosis-c.key. Ask the owner"), "{said}");
     site.as_root("osmosis-a", "! test -e /etc/interlock");
     site.run("osmosis", &format!("mv away signer-osmosis-c.key; {PLAY} --tags prepare"));
     assert_eq!(site.as_root("osmosis-a", "cd /etc/interlock; ls *.key"), "signer-osmosis-a.key\n");

@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 
 use super::site::Site;
 
-const BLOCK_TIME: Duration = Duration::from_secs(3);
+/// Usual for Cosmos chains. Programs that are not optimized must start within one block, also on a busy machine.
+const BLOCK_TIME: Duration = Duration::from_secs(6);
 const DEADLINE: Duration = Duration::from_secs(180);
 
 pub(super) struct Chain {

@@ -98,8 +98,8 @@ fn run_block(site: &Site, block: &page::Block) {
 
     // "Give each team the files of its directory."
     for team in TEAMS {
-        let given = format!("/home/admin/for-{team}");
-        let give = format!("install -o {team} -m 600 {given}/* /home/{team}; rm -r {given}");
+        let given = format!("~admin/for-{team}");
+        let give = format!("install -o {team} -m 600 {given}/* ~{team}; rm -r {given}");
         site.as_root(OFFICE, &format!("if [ -e {given} ]; then {give}; fi"));
     }
 }

@@ -4,7 +4,7 @@ set -eu
 case $1 in
 user) # NAME [JUMP_HOST]: a person in the office, who is `deploy` on other hosts.
     useradd --create-home --key HOME_MODE=0700 "$2"
-    cd "/home/$2"
+    cd "$(getent passwd "$2" | cut -d: -f6)"
     mkdir .ssh
     ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519
     echo "* $(cat /etc/ssh/ssh_host_ed25519_key.pub)" >.ssh/known_hosts
@@ -16,8 +16,8 @@ user) # NAME [JUMP_HOST]: a person in the office, who is `deploy` on other hosts
     ;;
 host) # AUTHORIZED_KEY: only its owner can log in, and never as root.
     useradd --create-home --shell /bin/bash deploy
-    mkdir /home/deploy/.ssh
-    echo "$2" >/home/deploy/.ssh/authorized_keys
+    mkdir ~deploy/.ssh
+    echo "$2" >~deploy/.ssh/authorized_keys
     printf 'Defaults umask=0077, !fqdn\ndeploy ALL=(ALL) NOPASSWD: ALL\n' >/etc/sudoers.d/deploy
     printf 'PermitRootLogin no\nPasswordAuthentication no\n' >/etc/ssh/sshd_config.d/hardened.conf
     echo "127.0.0.1 localhost $(hostname)" >/etc/hosts

@@ -105,7 +105,7 @@ impl Site {
     pub(super) fn try_run(&self, user: &str, script: &str) -> Result<String, String> {
         let quoted = script.replace('\'', r"'\''");
         let shell = format!("runuser -u {user} -- env LANG=C.UTF-8 timeout {COMMAND_SECONDS} sh");
-        self.machines[OFFICE].run(&format!("cd /home/{user}; {shell} -ec '{quoted}' 2>&1"))
+        self.machines[OFFICE].run(&format!("cd ~{user}; {shell} -ec '{quoted}' 2>&1"))
     }
 
     #[track_caller]
