@@ -37,7 +37,7 @@ fn a_section_that_the_running_node_has_not_read_fails_the_test() {
     let without = std::fs::read_to_string(guard.scratch.path("node.toml")).unwrap();
     guard.scratch.write("node.toml", &format!("{without}\n[webhook]\nurl = '{}'\n", receiver.url()));
 
-    let error = guard.refused("node test-webhook --running", 3, "IL-0190");
+    let error = guard.refused("node test-webhook --running --config operator.toml", 3, "IL-0190");
     assert!(error.contains("guard node 1 runs without [webhook]"), "{error}");
     assert!(receiver.end().is_empty());
 }
