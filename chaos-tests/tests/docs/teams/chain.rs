@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::site::Site;
 
 /// Usual for Cosmos chains. Programs that are not optimized must start within one block, also on a busy machine.
-const BLOCK_TIME: Duration = Duration::from_secs(6);
+const BLOCK_TIME: Duration = Duration::from_secs(3);
 const DEADLINE: Duration = Duration::from_secs(180);
 
 pub(super) struct Chain {
