@@ -71,8 +71,8 @@ fn a_report_that_cannot_know_everything_says_so() {
     let mut guard = guard_with_a_frozen_key();
     let (view, _) = incomplete(&guard, &format!("{FROM} --to 2100-01-01 --config operator.toml"));
     assert!(view["missing"][0].as_str().unwrap().contains("has not ended"), "{view}");
-    let after = now();
     assert_eq!(guard.node.take().unwrap().end(), 0);
+    let after = now();
     // The files do not show whether this node had everything when it stopped.
     let (view, _) = incomplete(&guard, &format!("{FROM} --to {after} --data-dir data"));
     assert_eq!(

@@ -106,9 +106,9 @@ fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
         let (_, view) = until(&guard, &verify, |_, view| view["records"].as_u64() > Some(0));
         assert_eq!(view["node_id"], node);
     }
-    let report = format!("audit report --from 2020-01-01 --to {} --node 2", now());
+    let report = || format!("audit report --from 2020-01-01 --to {} --node 2", now());
     let (_, whole) =
-        until(&guard, &report, |ended, view| ended.code == 0 && view["chain"]["unknown_on"] == json!([]));
+        until(&guard, &report(), |ended, view| ended.code == 0 && view["chain"]["unknown_on"] == json!([]));
     assert_eq!((&whole["node_id"], &whole["chain"]["same_on"]), (&json!(2), &json!([1, 3])));
     let change = &whole["changes"][0];
     assert!(change["kind"] == "rules-raised" && change["key_id"].is_null(), "{whole}");
@@ -118,7 +118,8 @@ fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
         ended.code == 3 && ended.stderr.contains("IL-0180") && view.is_object() && view["leader"].is_null()
     });
     assert!(status["confirmed"] == false && status["keys"].is_null(), "{status}");
-    let (_, alone) = until(&guard, &report, |ended, _| ended.code == 5 && ended.stderr.contains("IL-0062"));
+    // Any later entry proves an earlier period, so this one ends after the last commit.
+    let (_, alone) = until(&guard, &report(), |ended, _| ended.code == 5 && ended.stderr.contains("IL-0062"));
     assert_eq!((&alone["complete"], &alone["chain"]["unknown_on"]), (&json!(false), &json!([1, 3])));
     until(&guard, "audit tail", |ended, _| ended.stderr.contains("UNCONFIRMED: node 2 knows no leader"));
     let started = Instant::now();
