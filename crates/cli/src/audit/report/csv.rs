@@ -2,10 +2,10 @@
 //!
 //! Lines end with a line feed alone, because the filter of all output escapes a carriage return.
 
-use super::document::{Document, Line};
+use super::document::{Document, KeySummary, Line};
 use interlock_health::uptime::Counts;
 
-const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text,chain_id,validator_address\n";
+const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text\n";
 
 pub(super) fn render(document: &Document) -> String {
     let mut csv = HEAD.to_owned();
@@ -13,9 +13,12 @@ pub(super) fn render(document: &Document) -> String {
         csv += &row("Warning", "", "", None, warning);
     }
     for key in &document.keys {
-        let text = format!("{} ({} %), until {}", key.result, document.target, document.to);
-        csv += &cells("Uptime", &key.name, &document.from, Some(key.total), &text);
-        csv += &format!(",{},{}\n", cell(&key.chain_id), cell(&key.validator_address));
+        let KeySummary { result, chain_id, validator_address, .. } = key;
+        let text = format!(
+            "{result} ({} %), until {}, chain {chain_id}, validator address {validator_address}",
+            document.target, document.to
+        );
+        csv += &row("Uptime", &key.name, &document.from, Some(key.total), &text);
     }
     for key in &document.keys {
         csv.extend(key.days.iter().map(|(date, counts)| row("Day", &key.name, date, *counts, "")));
@@ -26,12 +29,7 @@ pub(super) fn render(document: &Document) -> String {
     csv
 }
 
-/// Only a row `Uptime` has the last two columns.
 fn row(section: &str, key: &str, time: &str, counts: Option<Counts>, text: &str) -> String {
-    cells(section, key, time, counts, text) + ",,\n"
-}
-
-fn cells(section: &str, key: &str, time: &str, counts: Option<Counts>, text: &str) -> String {
     let numbers = match counts {
         Some(counts @ Counts { signed, missed, jailed, not_in_set, unknown }) => {
             let percent = counts.percent().map(|percent| format!("{percent:.3}")).unwrap_or_default();
@@ -39,7 +37,7 @@ fn cells(section: &str, key: &str, time: &str, counts: Option<Counts>, text: &st
         }
         None => ",,,,,".to_owned(),
     };
-    format!("{section},{},{time},{numbers},{}", cell(key), cell(text))
+    format!("{section},{},{time},{numbers},{}\n", cell(key), cell(text))
 }
 
 /// A spreadsheet runs a cell that begins like a formula, even in quotes. In many countries, it also begins a new cell

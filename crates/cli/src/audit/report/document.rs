@@ -27,7 +27,6 @@ pub(super) struct Document {
 
 pub(super) struct KeySummary {
     pub(super) name: String,
-    /// Empty: unknown.
     pub(super) chain_id: String,
     pub(super) validator_address: String,
     pub(super) result: TargetResult,
@@ -60,8 +59,8 @@ impl Document {
         let days = (period.from_ms / DAY_MS).max(last_day.saturating_sub(DAYS_MAX))..=last_day;
         let summary = |key: &Uptime| KeySummary {
             name: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
-            chain_id: key.chain_id.clone().unwrap_or_default(),
-            validator_address: key.validator_address.clone().unwrap_or_default(),
+            chain_id: key.chain_id.as_deref().unwrap_or("unknown").to_owned(),
+            validator_address: key.validator_address.as_deref().unwrap_or("unknown").to_owned(),
             result: if warning.is_some() { TargetResult::Unproven } else { judge(key, target) },
             total: key.total,
             days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),

@@ -80,5 +80,20 @@ fn text_of_users_stays_text() {
     let page = html::render(&document);
     assert!(!page.contains("<img") && page.matches("&lt;img>&amp;").count() == 5, "{page}");
     let table = csv::render(&document);
-    assert_eq!(table.matches(r#","'=1,""<img>&;'""@x""#).count(), table.matches("<img>").count(), "{table}");
+    let whole_cells = table.matches(r#","'=1,""<img>&;'""@x""#).count();
+    assert!(table.contains(r#" chain =1,""<img>&;'""@x, "#), "{table}");
+    assert_eq!(whole_cells + 1, table.matches("<img>").count(), "{table}");
+}
+
+/// Readers take the last column for the text.
+#[test]
+fn the_table_names_the_validator_within_the_released_columns() {
+    let mut document = month("val", |_| Some(Outcome::Signed));
+    document.keys[0].chain_id = "juno-1".to_owned();
+    document.keys[0].validator_address = "A1B2".to_owned();
+
+    let table = csv::render(&document);
+    let lines: Vec<&str> = table.lines().collect();
+    assert_eq!(lines[0], "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text");
+    assert!(lines[1].ends_with(", chain juno-1, validator address A1B2\""), "{table}");
 }

@@ -32,8 +32,8 @@ pub(super) fn render(document: &Document) -> String {
 
 fn summary(key: &KeySummary, target: f64) -> String {
     let KeySummary { name, chain_id, validator_address, result, total, days } = key;
-    let [chain_id, address] =
-        [chain_id, validator_address].map(|text| escape(if text.is_empty() { "unknown" } else { text }));
+    let chain_id = escape(chain_id);
+    let address = escape(validator_address);
     let class = match result {
         TargetResult::Met => "good",
         TargetResult::Missed => "bad",
