@@ -48,6 +48,7 @@ fn walk(lab: Lab) {
     assert_eq!(page::commands(&blocks), 2);
     refuses(machines, &blocks[0].text, "--even-if-in-set");
     run(machines, "you", CHECK);
+    refuse_unknown_standing(machines, &blocks[0].text);
     for _ in 0..2 {
         run(machines, "you", &format!("{} --even-if-in-set", blocks[0].text.trim()));
     }
@@ -56,6 +57,17 @@ fn walk(lab: Lab) {
     }
     assert_eq!(machines.signers(), 4);
     run(machines, "you", "interlock key show juno | grep retired; sh add-osmosis --check /var/lib/osmosis");
+}
+
+/// As in an incident: the key is frozen, and no witness runs.
+fn refuse_unknown_standing(machines: &Machines, remove: &str) {
+    run(machines, "you", "interlock key freeze juno --reason incident");
+    for host in [JUNO[0], JUNO[2]] {
+        run(machines, host, "systemctl stop interlock-signer");
+    }
+    let shown = || run(machines, "you", "interlock key show juno --output json");
+    until("an unknown standing", || !shown().contains("\"in_set\""));
+    refuses(machines, remove, "may be in the validator set of juno-1");
 }
 
 fn key_file(seed: u8) -> String {
@@ -67,7 +79,7 @@ fn add(machines: &Machines, commands: &[&str]) {
     let calls = || fs::read_to_string(machines.home("you").join("ssh-calls")).unwrap();
     run(machines, "you", write);
     refuses(machines, &format!("{add} --authority absent"), "needs a certificate");
-    refuses(machines, &add.replace("26857", "26757"), "belongs to chain");
+    refuses(machines, &add.replace("26857", "26757"), "Give a synced node of this chain");
     refuses(machines, &format!("{add} --at-hieght 5"), "--at-hieght");
     assert!(!machines.directory(JUNO[0]).exists(), "bad input changes no machine");
 
@@ -77,6 +89,9 @@ fn add(machines: &Machines, commands: &[&str]) {
     port(":7401", ":7409");
     refuses(machines, add, "no guard node answered");
     port(":7409", ":7401");
+    run(machines, "you", "sed -i.right s/127.0.0.1:26857/10.2.8.1:26757/ keys.toml");
+    refuses(machines, add, "correct its rpc_address");
+    run(machines, "you", "mv keys.toml.right keys.toml");
     run(machines, "you", &format!("{add} --prepare"));
     refuses(machines, "sh add-juno --update", "is not added yet");
     assert_eq!(run(machines, "beta", "find /etc/interlock -name 'juno.*' ! -name '*.part'"), "");
@@ -133,6 +148,10 @@ fn replace_and_renew(machines: &Machines) {
     );
     run(machines, "you", &format!("{update}; {CHECK}"));
     run(machines, "beta", "grep CRL /etc/interlock/ca.pem");
+
+    run(machines, "you", "sed -i.right 's/threshold = 2/threshold = 3/' keys.toml");
+    refuses(machines, "sh add-juno --update", "add --new-shares");
+    run(machines, "you", "mv keys.toml.right keys.toml");
 
     let read = || {
         ["juno.share.json", "signer-juno1.pem"]

@@ -50,6 +50,7 @@ pub use interlock_keystores::{
 pub use open::{KeyFailures, StartError, StateDirError, check_start};
 pub use run::{
     CheckedSet, ReachError, ReloadError, Signer, SplitKeyError, check_reach, check_shares, make_shares,
+    needs_restart,
 };
 pub use sign::SignatureLogError;
 pub use validator::{NodeHome, PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};

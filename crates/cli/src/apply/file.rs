@@ -252,10 +252,14 @@ impl KeySection {
         {
             return Err(format!("the primary {primary:?} is not in `signers`").into());
         }
+        let public_key = match public_key(self.protocol, &self.public_key) {
+            Err(CliError::PublicKey(problem)) => return Err(format!("`public_key`: {problem}").into()),
+            parsed => parsed?,
+        };
         let defaults = Policy::of(chain.protocol());
         Ok(AddKey {
             name: self.name.parse()?,
-            public_key: PublicKey::new(&public_key(self.protocol, &self.public_key)?)?,
+            public_key: PublicKey::new(&public_key)?,
             signers,
             claim: claim(chain.protocol(), &ClaimFlags { never_signed: true, ..ClaimFlags::default() })?,
             policy: Policy {

@@ -10,7 +10,7 @@ use interlock_core::{Action, Verdict};
 use interlock_proto::{EXPORT_OF_KEY, v1};
 
 /// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
-pub(crate) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {
+pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {
     if standing(key) != Some("in_set") {
         return Ok(());
     }
@@ -24,10 +24,15 @@ pub(crate) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: b
         output::note(&format!("warning: {consequence}"));
         return Ok(());
     }
-    if newest_event(client, |event| shows_export(event, key)).await? == Some(true) {
+    if was_exported(client, key).await? {
         return Ok(());
     }
     Err(CliError::new(&codes::VALIDATOR_IN_SET, consequence))
+}
+
+/// Whether the event trail has an export of all that the key has signed.
+pub(crate) async fn was_exported(client: &OperatorClient, key: &v1::Key) -> Result<bool, CliError> {
+    Ok(newest_event(client, |event| shows_export(event, key)).await? == Some(true))
 }
 
 pub(crate) fn standing(key: &v1::Key) -> Option<&str> {

@@ -157,34 +157,33 @@ impl<'a> Move<'a> {
             }
         }
         match &options.comet_rpc {
-            Some(url) if !self.has_holder() => Ok(self
-                .check_rpc(url)
-                .await
-                .map_err(|cause| TaskError::NoProof(format!("--comet-rpc: {cause}")))?),
+            Some(url) if !self.has_holder() => Ok(self.check_rpc(url).await?),
             _ => Ok(()),
         }
     }
 
     /// Whether this node will be able to show the stop.
-    async fn check_rpc(&self, url: &str) -> Result<(), String> {
-        let node = CometNode::at(url)?;
-        let status = node.status().await?;
+    async fn check_rpc(&self, url: &str) -> Result<(), TaskError> {
+        let node = CometNode::at(url).map_err(TaskError::WrongRpc)?;
+        let status = node.status().await.map_err(TaskError::WrongRpc)?;
         if status.head.chain_id != self.task.chain_id {
-            return Err(format!("it belongs to chain {:?}", status.head.chain_id));
+            return Err(TaskError::WrongRpc(format!("it belongs to chain {:?}", status.head.chain_id)));
         }
         if self.options.fenced {
             return Ok(());
         }
         if status.catching_up {
-            return Err("it is still catching up".to_owned());
+            return Err(TaskError::WrongRpc("it is still catching up".to_owned()));
         }
 
-        let address =
-            comet_address(self.public_key.as_bytes()).ok_or("no CometBFT validator has such a key")?;
-        match node.voting_power(Some(status.head.height), address).await? {
-            (0, _) => Err("the validator is not in the set".to_owned()),
+        let no_proof = |cause: &str| Err(TaskError::NoProof(format!("--comet-rpc: {cause}")));
+        let Some(address) = comet_address(self.public_key.as_bytes()) else {
+            return no_proof("no CometBFT validator has such a key");
+        };
+        match node.voting_power(Some(status.head.height), address).await.map_err(TaskError::WrongRpc)? {
+            (0, _) => no_proof("the validator is not in the set"),
             (own, all) if own.saturating_mul(3) >= all => {
-                Err(format!("the key has {own} of {all} voting power, so the chain halts without it"))
+                no_proof(&format!("the key has {own} of {all} voting power, so the chain halts without it"))
             }
             _ => Ok(()),
         }

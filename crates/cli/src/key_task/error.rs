@@ -26,9 +26,14 @@ pub(super) enum TaskError {
     #[error("the guard cluster has other signers for {key}: run `interlock apply` first")]
     OtherSigners { key: String },
     #[error(
-        "{key} is not frozen, and no witness has seen its validator leave the set. If this is the right key, add --even-if-in-set"
+        "the validator of {key} may be in the validator set of {chain_id}. Without another signer, it would miss every \
+         block: leave the set first, freeze and export the key, or add --even-if-in-set"
     )]
-    MayBeNeeded { key: String },
+    MayBeNeeded { key: String, chain_id: String },
+    #[error("{key} has other signers or another `threshold` than its shares: add --new-shares")]
+    NeedsShares { key: String },
+    #[error("--update cannot split or join {key}: give `threshold` as when the key was added")]
+    OtherForm { key: String },
     #[error("{key} is not healthy: fix what `interlock status` shows: {problem}")]
     NotHealthy { key: String, problem: String },
 
@@ -65,8 +70,8 @@ pub(super) enum TaskError {
     #[error("the new shares are not complete: the signers printed different fingerprints")]
     SharesDiffer,
     #[error(
-        "{node} no longer has the key, so it cannot show how far the key has signed: give --key-file {} in place of \
-         --validator, and the signing history until now, such as --at-height",
+        "{node} does not have the key: check --validator. If this node no longer has the key, it cannot show how far \
+         the key has signed: then give --key-file {} in its place, and the signing history until now, such as --at-height",
         copy.display()
     )]
     KeyGone { node: String, copy: PathBuf },
@@ -76,6 +81,8 @@ pub(super) enum TaskError {
         "{0}; no signer has the key yet. If the chain cannot show that the old signer stopped, make sure yourself, and add --fenced"
     )]
     NoProof(String),
+    #[error("--comet-rpc: {0}; no signer has the key yet. Give a synced node of this chain")]
+    WrongRpc(String),
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

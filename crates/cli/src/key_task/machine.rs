@@ -6,7 +6,7 @@ use crate::apply::chain_files::HEADER;
 use crate::script::on_machine;
 use crate::setup::CHAIN_DIR;
 use interlock_client::GuardEndpoint;
-use interlock_signer::{KeyConfig, KeyPlace, SignerConfig, Taken};
+use interlock_signer::{KeyConfig, KeyPlace, SignerConfig, Taken, needs_restart};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -51,6 +51,18 @@ pub(super) struct Machine {
     pub(super) section: KeyConfig,
     /// `None`: the section is in `signer.toml`.
     pub(super) chain_file: Option<String>,
+}
+
+/// What puts a changed section of the key into force.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Reload,
+    /// For this setting.
+    Restart(&'static str),
+    /// The present shares would stop the key at the next start.
+    NewShares,
+    /// A whole key becomes split, or the reverse. No update does that.
+    OtherForm,
 }
 
 pub(super) fn threshold_of(section: &KeyConfig) -> Option<u16> {
@@ -136,6 +148,21 @@ impl Machine {
         match self.other_keys().find(|(_, other)| other.name == self.section.name) {
             Some((path, _)) => Err(self.wrong(path, "it has a section of this key: remove that first")),
             None => Ok(()),
+        }
+    }
+
+    /// Compares the wanted section with the installed chain file.
+    pub(super) fn change(&self) -> Change {
+        let installed = self.facts.files.get(&self.chain_path()).and_then(|text| sections_in(text).pop());
+        let Some(old) = &installed else { return Change::Reload };
+        let new = &self.section;
+
+        match (threshold_of(old), threshold_of(new)) {
+            (Some(_), None) | (None, Some(_)) => Change::OtherForm,
+            (Some(before), Some(after)) if before != after || !self.config.has_same_cosigners(old, new) => {
+                Change::NewShares
+            }
+            _ => needs_restart(&self.config, old, new).map_or(Change::Reload, Change::Restart),
         }
     }
 

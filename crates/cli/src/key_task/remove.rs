@@ -10,6 +10,7 @@ use crate::key::in_set;
 use crate::script::on_machine;
 use crate::{operator, output};
 use interlock_client::KeyState;
+use interlock_proto::v1;
 
 pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliError> {
     let name = &task.name;
@@ -29,10 +30,9 @@ pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliE
         if !record.signers.iter().all(|name| task.signers.iter().any(|signer| signer.name == *name)) {
             return Err(TaskError::OtherSigners { key: name.clone() }.into());
         }
-        in_set::check(&task.client, &record, options.even_if_in_set).await?;
-    }
-    if may_be_needed(&state, in_set::standing(&record)) && !options.even_if_in_set {
-        return Err(TaskError::MayBeNeeded { key: name.clone() }.into());
+        if !options.even_if_in_set && may_be_needed(task, &record).await? {
+            return Err(TaskError::MayBeNeeded { key: name.clone(), chain_id: task.chain_id.clone() }.into());
+        }
     }
     let secrets = if options.keep_secrets { "keep" } else { "delete" };
     options.confirm.confirm(&format!(
@@ -55,10 +55,12 @@ pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliE
     Ok(())
 }
 
-/// The script freezes the key itself. So an unknown standing must not count as one outside the set.
-pub(super) fn may_be_needed(state: &KeyState, standing: Option<&str>) -> bool {
-    !matches!(state, KeyState::Frozen | KeyState::Retired)
-        && !matches!(standing, Some("not_in_set" | "jailed" | "tombstoned"))
+/// The script also deletes the secrets. So an unknown standing must not count as one outside the set.
+async fn may_be_needed(task: &Task, record: &v1::Key) -> Result<bool, CliError> {
+    if matches!(in_set::standing(record), Some("not_in_set" | "jailed" | "tombstoned")) {
+        return Ok(false);
+    }
+    Ok(KeyState::from(record).signs_now() || !in_set::was_exported(&task.client, record).await?)
 }
 
 async fn delete_prepared(task: &Task, machine: &Machine) -> Result<(), TaskError> {

@@ -2,14 +2,12 @@
 
 use super::certificate::replaces_ca;
 use super::error::NodeProblem;
-use super::machine::{Facts, Machine};
+use super::machine::{Change, Facts, Machine};
 use super::node::Node;
 use super::options::Options;
-use super::remove::may_be_needed;
 use super::{WantedSigner, listed_signers, probe};
 use crate::apply::file::KeysFile;
 use crate::pki;
-use interlock_client::KeyState;
 use proptest::prelude::*;
 use std::path::Path;
 
@@ -51,6 +49,7 @@ fn a_wrong_host_is_refused_with_its_line_and_a_remedy() {
         (":9000", "", 6, "HOST:PORT"),
         ("signer.c]", "signer.d]", 9, "add [signer.c]"),
         ("threshold = 2", "threshold = 4", 9, "correct `threshold`"),
+        ("'jLkU", "'", 9, "`public_key`: "),
         ("on.c.", "on.d.", 9, "not for one of its signers"),
     ] {
         let error = signers(&KEYS.replace(from, to)).unwrap_err();
@@ -88,6 +87,24 @@ fn a_key_must_fit_to_what_its_machine_has() {
     assert!(!alone.has_other_keys() && alone.own_secret().is_some() && alone.new_config.is_none());
     assert!(with("chains/broken.toml", "[").unwrap().has_other_keys());
     assert_eq!(with("chains/juno.toml", &other.replace(":1\"", ":2\"")).unwrap().own_secret(), None);
+}
+
+#[test]
+fn an_update_knows_what_a_reload_cannot_change() {
+    let config = machine(0, &[]).unwrap().new_config.unwrap();
+    for (before, change) in [
+        (KEYS.to_owned(), Change::Reload),
+        (KEYS.replace("0.1:1'", "0.1:2'"), Change::Reload),
+        (KEYS.replace("192.0.2.3", "192.0.2.4"), Change::Reload),
+        (KEYS.replace("on.c.node", "on.a.node"), Change::Restart("its first or last [[key.node]]")),
+        (KEYS.replace("threshold = 2", "threshold = 3"), Change::NewShares),
+        (KEYS.replace("'b', ", ""), Change::NewShares),
+        (KEYS.replace("threshold = 2", "").replace("on.c.node = []", ""), Change::OtherForm),
+    ] {
+        let (_, chain_file) = signers(&before).unwrap().remove(0).chain_file.unwrap();
+        let installed = [("signer.toml", &*config), ("signer-a.pem", ""), ("chains/osmo.toml", &chain_file)];
+        assert_eq!(machine(0, &installed).unwrap().change(), change, "{before}");
+    }
 }
 
 fn node(text: &str) -> Node {
@@ -162,12 +179,4 @@ fn a_machine_gets_only_a_longer_list_of_its_own_ca() {
     let (old, new) = lists();
     assert!(replaces_ca(&old, None) && replaces_ca(&new, Some(&old)));
     assert!(!replaces_ca(&old, Some(&new)) && !replaces_ca(&lists().1, Some(&old)));
-}
-
-#[test]
-fn an_active_key_is_needed_unless_it_is_known_to_be_outside_the_set() {
-    for (standing, is_needed) in [(None, true), (Some("in_set"), true), (Some("not_in_set"), false)] {
-        assert_eq!(may_be_needed(&KeyState::Active, standing), is_needed);
-        assert!(!may_be_needed(&KeyState::Retired, standing));
-    }
 }

@@ -1,7 +1,7 @@
 //! `--update`: makes the machines of a key that runs match the keys file, and gives them new certificates.
 
 use super::error::TaskError;
-use super::machine::Machine;
+use super::machine::{Change, Machine};
 use super::node::Switch;
 use super::options::Options;
 use super::secrets::{Secrets, Source};
@@ -29,6 +29,14 @@ pub(super) async fn run(task: &Task, options: &Options) -> Result<(), CliError> 
     if !machines.iter().any(Machine::has_key) {
         return Err(TaskError::NotAdded { key }.into());
     }
+    for machine in &machines {
+        match machine.change() {
+            Change::OtherForm => return Err(TaskError::OtherForm { key }.into()),
+            Change::NewShares if !options.new_shares => return Err(TaskError::NeedsShares { key }.into()),
+            _ => {}
+        }
+    }
+
     let mut deliveries = signers::plan(task, &machines, &options.authority).await?;
     let switches = Switch::plan(task, &machines, options, &record.public_key).await?;
     let secrets = Secrets::new(task, &machines, None);
@@ -51,8 +59,25 @@ pub(super) async fn run(task: &Task, options: &Options) -> Result<(), CliError> 
         signers::start(task, machine, &state).await?;
     }
     each(&switches, async |switch| switch.start(task).await).await?;
-    output::note(&format!("the signers of {key} are up to date"));
+    report(&key, &machines, options);
     Ok(())
+}
+
+/// A restart stops the other keys of a signer too, so the operator chooses its time.
+fn report(key: &str, machines: &[Machine], options: &Options) {
+    let mut is_in_force = true;
+    for machine in machines.iter().filter(|machine| machine.facts.runs && !options.new_shares) {
+        if let Change::Restart(setting) = machine.change() {
+            output::note(&format!(
+                "restart the signer on {}: a reload cannot change {setting}",
+                machine.host
+            ));
+            is_in_force = false;
+        }
+    }
+    if is_in_force {
+        output::note(&format!("the signers of {key} are up to date"));
+    }
 }
 
 async fn reshare(task: &Task, machines: &[Machine]) -> Result<(), TaskError> {

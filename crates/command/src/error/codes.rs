@@ -58,7 +58,7 @@ codes! {
     4 FILE_MISSING Usage "put the file there or correct the path; `interlock pki issue` creates certificates";
     5 BAD_ARGUMENT Usage "correct the argument; `interlock help COMMAND` describes it";
     6 CLAIM_MISSING Usage "state what the key may have signed before; Interlock never assumes that it signed nothing";
-    7 INPUT_FILE_WRONG Usage "give the option a complete, unedited file of the kind that it expects";
+    7 INPUT_FILE_WRONG Usage "correct a file that you wrote; copy the file of another program again, complete and unedited";
     8 READ_FAILED Failed "check the disk or mount of this file; systemd restarts the service until the file can be read";
     10 PKI_EXISTS Usage "nothing was overwritten; use `interlock pki renew` to renew, or another --dir or --name";
     11 PKI_UNUSABLE Usage "point --dir at the directory of the CA: `authority` in that of `interlock setup`, or the one of `interlock pki init`";

@@ -30,7 +30,7 @@ impl SignerConfig {
     }
 
     /// Compares only their names.
-    pub(crate) fn has_same_cosigners(&self, one: &KeyConfig, other: &KeyConfig) -> bool {
+    pub fn has_same_cosigners(&self, one: &KeyConfig, other: &KeyConfig) -> bool {
         let names = |key| self.cosigners_of(key).iter().map(|it| &it.name).collect::<BTreeSet<_>>();
         names(one) == names(other)
     }

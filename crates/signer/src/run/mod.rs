@@ -15,7 +15,7 @@ mod split_keys;
 pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
 pub use reach::{ReachError, check_reach};
-pub use reload::ReloadError;
+pub use reload::{ReloadError, needs_restart};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::config::{KeyConfig, SignerConfig};

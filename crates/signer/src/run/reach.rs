@@ -1,10 +1,11 @@
 //! Checks that this machine reaches what a new key will need. It opens no secret of the key, and changes nothing.
 
+use crate::comet_rpc::CometNode;
 use crate::config::{CosignerConfig, KeyConfig, SignerConfig};
 use crate::enroll::{EnrollError, read};
 use crate::open::{StartError, open_certificate};
 use interlock_client::{ChannelsError, GetKeyError};
-use interlock_core::SignerId;
+use interlock_core::{NodeName, SignerId};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -29,17 +30,20 @@ pub enum ReachError {
     Listen { address: SocketAddr, source: std::io::Error },
     #[error("cosigner {name} does not answer at {address}: open this port between the signers")]
     Cosigner { name: SignerId, address: String },
+    #[error("the RPC of node {node} belongs to chain {found:?}: correct its rpc_address")]
+    OtherChain { node: NodeName, found: String },
 }
 
 /// For a split key, call it on all signers at the same time.
 pub async fn check_reach(config: &SignerConfig, key: &KeyConfig) -> Result<(), ReachError> {
     let cosigners = config.cosigners_of(key);
-    let (cluster, dialed, accepted) = tokio::join!(
+    let (cluster, nodes, dialed, accepted) = tokio::join!(
         ask_cluster(config, key),
+        ask_nodes(key),
         dial(cosigners),
         accept(config.cosigner_listener(key), cosigners.len())
     );
-    cluster.and(accepted).and(dialed)
+    cluster.and(nodes).and(accepted).and(dialed)
 }
 
 async fn ask_cluster(config: &SignerConfig, key: &KeyConfig) -> Result<(), ReachError> {
@@ -50,6 +54,19 @@ async fn ask_cluster(config: &SignerConfig, key: &KeyConfig) -> Result<(), Reach
         }
         Err(error) => Err(error.into()),
     }
+}
+
+/// A node that does not answer passes, because it may start only after the move.
+async fn ask_nodes(key: &KeyConfig) -> Result<(), ReachError> {
+    for node in &key.nodes {
+        let Some(Ok(rpc)) = node.rpc_address.as_deref().map(CometNode::at) else { continue };
+        if let Ok(status) = rpc.status().await
+            && status.head.chain_id != key.chain_id.as_str()
+        {
+            return Err(ReachError::OtherChain { node: node.name.clone(), found: status.head.chain_id });
+        }
+    }
+    Ok(())
 }
 
 async fn dial(cosigners: &[CosignerConfig]) -> Result<(), ReachError> {

@@ -207,7 +207,7 @@ impl Signer {
 }
 
 /// The first changed setting that the signer of a key is built from.
-fn needs_restart(config: &SignerConfig, old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
+pub fn needs_restart(config: &SignerConfig, old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
     // Without `..`, so that a new setting does not compile until it is considered here.
     let KeyConfig {
         name: _,
