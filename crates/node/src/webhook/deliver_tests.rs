@@ -256,12 +256,18 @@ async fn all_waiting_posts_go_to_the_new_chat() {
     assert_eq!(chats.collect::<Vec<_>>(), [-100_500, -1007, -1007]);
 }
 
+/// PagerDuty's two answers are reported in issue 571 of robusta-dev/robusta, and in issue 10 of blockpane/tenderduty.
 #[tokio::test]
 async fn a_waiting_alarm_outlasts_a_revoked_and_a_missing_secret() {
     const NEW: &str = "654321:new-new-new-new";
-    for format in ["json", "pagerduty", "telegram"] {
+    for (format, refusal) in [
+        ("json", answer("401 Revoked", "{}")),
+        ("telegram", answer("401 Revoked", "{}")),
+        ("pagerduty", answer("400 Bad Request", "Invalid routing key")),
+        ("pagerduty", answer("400 Bad Request", r#"{"errors":["Length of 'routing_key' is incorrect"]}"#)),
+    ] {
         let directory = tempfile::tempdir().unwrap();
-        let (url, got) = stand_in(vec![answer("401 Revoked", "{}"), answer("200 OK", "{}")]).await;
+        let (url, got) = stand_in(vec![refusal, answer("200 OK", "{}")]).await;
         let mut delivery = delivery_to(settings(directory.path(), format, &url));
         delivery.add(&post_of("alarm", "a"));
         assert_eq!(attempt(&mut delivery).await, (Some(1), 1));

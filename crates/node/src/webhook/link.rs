@@ -102,8 +102,8 @@ impl Link {
         if let Some(reason) = self.receiver.reason(body, token) {
             failure.why += &format!(": {reason}");
         }
-        // These refuse the secret and not the post. An operator can replace the secret meanwhile.
-        failure.may_pass |= matches!(status.as_u16(), 401 | 403 | 404 | 410);
+        // An operator can replace the secret meanwhile.
+        failure.may_pass |= self.receiver.refuses_secret(status.as_u16(), body);
         failure.retry_after = retry_after.or_else(|| self.receiver.retry_after(status.as_u16(), body));
         failure
     }

@@ -82,6 +82,14 @@ impl Receiver {
         })
     }
 
+    /// Whether this answer refuses the secret, and not the post. PagerDuty has the secret in the body, as `routing_key`.
+    pub(super) fn refuses_secret(&self, status: u16, answer: &str) -> bool {
+        match (self, status) {
+            (Self::PagerDuty, 400) => answer.to_lowercase().contains("routing"),
+            (_, status) => matches!(status, 401 | 403 | 404 | 410),
+        }
+    }
+
     /// The pause that the receiver needs after this answer, if it has no HTTP header for it.
     pub(super) fn retry_after(&self, status: u16, answer: &str) -> Option<Duration> {
         match self {
