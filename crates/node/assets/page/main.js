@@ -21,7 +21,8 @@ async function ask(path) {
   const headers = {};
   const token = sessionStorage.getItem("token");
   if (token) headers.Authorization = `Bearer ${token}`;
-  const answer = await fetch(path, { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(PATIENCE_MS) });
+  // With `credentials: "omit"`, a browser may leave out the client certificate.
+  const answer = await fetch(path, { headers, cache: "no-store", signal: AbortSignal.timeout(PATIENCE_MS) });
   if (answer.status === 403) throw new Refused((await answer.text()).trim());
   if (!answer.ok) throw new Error(`HTTP status ${answer.status}`);
   return answer.json();
