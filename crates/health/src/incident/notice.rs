@@ -102,7 +102,9 @@ fn of_incident(open: &Open, members: &[&Member]) -> Notice {
     let mut alarms: Vec<_> = worst().flat_map(|member| sorted_alarms(open, &member.subject)).collect();
     alarms.retain(|(kind, alarm)| alarm.severity == *severity || kind.always_pages());
 
-    let first_key = members.iter().map(|it| &it.subject).find(|it| it.key_name().is_some() && *it != owner);
+    // A key that has recovered is still a member, but has no context.
+    let mut keys = members.iter().map(|it| &it.subject).filter(|it| it.key_name().is_some() && *it != owner);
+    let first_key = keys.find(|it| open.contexts.contains_key(&it.id()));
     let places = [Some(owner), first_key].into_iter().flatten();
     let contexts: Vec<&str> = places.filter_map(|it| Some(open.contexts.get(&it.id())?.as_str())).collect();
     Notice {

@@ -243,6 +243,17 @@ fn an_open_incident_hides_neither_the_outage_of_another_key_nor_a_copy() {
 }
 
 #[test]
+fn a_message_names_the_chain_of_the_key_that_has_not_recovered() {
+    let mut fleet = Fleet::new(2, 1, CRITICAL);
+    fleet.run(30, &[SignerDown(0), SignerDown(1)]);
+    fleet.run(30, &[]);
+    fleet.run(20, &[Outside(1, Standing::Jailed)]);
+
+    let (_, notice) = fleet.pager.messages.last().unwrap();
+    assert!(notice.context.as_ref().is_some_and(|it| it.starts_with("k1 on chain ")), "{notice:?}");
+}
+
+#[test]
 fn a_chat_reads_of_no_end_when_things_get_worse() {
     let mut fleet = Fleet::new(1, 1, Audience { style: Style::Chat, ..ALL });
     fleet.problems.push(Problem::of(Kind::SignerUnfit, &Subject::Signer(signer(0)), "its disk hangs"));
