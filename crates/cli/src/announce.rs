@@ -144,9 +144,22 @@ async fn subjects(client: &OperatorClient, args: &AnnounceArgs) -> Result<Vec<(S
         subjects.push((format!("signer {name}"), Subject::Signer(name.clone())));
     }
     for name in &args.names {
-        subjects.push((format!("key {name}"), Subject::KeyId(read_key(client, name).await?.key_id)));
+        let key = read_key(client, name).await?;
+        if args.at_height.is_some() && !has_far_node(&key) {
+            output::note(&format!(
+                "warning: no witness of {name} reads a node in `rpc_addresses`. If its own nodes fail at this height, \
+                 nothing pages until the time of --for is over"
+            ));
+        }
+        subjects.push((format!("key {name}"), Subject::KeyId(key.key_id)));
     }
     Ok(subjects)
+}
+
+/// Only such a node shows that the chain continues without the nodes of the key.
+fn has_far_node(key: &v1::Key) -> bool {
+    let chain = key.condition.as_ref().and_then(|it| it.activity.as_ref()?.chain.as_ref());
+    chain.is_some_and(|chain| chain.nodes.iter().any(|node| node.is_far && node.error.is_none()))
 }
 
 fn parse_duration_ms(text: &str) -> Result<u64, &'static str> {

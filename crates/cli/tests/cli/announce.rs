@@ -18,6 +18,8 @@ fn announced_work_is_seen_and_audited_and_outlasts_its_leader() {
     guard.json(&format!("{ADD} --name val --public-key 01"));
     let soon = (time::OffsetDateTime::now_utc() + time::Duration::hours(2)).format(&Rfc3339).unwrap();
     assert_eq!(guard.json("announce val --at-height 900 --reason upgrade"), json!({"changed": ["key val"]}));
+    let again = guard.scratch.run("announce val --at-height 900 --reason upgrade --config operator.toml");
+    assert!(again.stderr.contains("warning: no witness of val reads a node in `rpc_addresses`"), "{again:?}");
     guard.json(&format!("announce val --until {soon} --reason disk"));
     guard.json("failover --all-from alpha --reason kernel");
 
