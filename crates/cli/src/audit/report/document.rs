@@ -147,12 +147,13 @@ fn join_bulk(lines: &[Line]) -> Vec<Line> {
 fn moves(found: &Collected, wants_drills: bool) -> Vec<Line> {
     let wanted = found.moves.iter().filter(|moved| (moved.what.cause == MoveCause::Drill) == wants_drills);
     let describe = |Placed { place, what }: &Placed<super::entry::Move>| match &what.from {
-        Some(from) => line(
-            place,
-            &format!("Signing moved from {from} to {}", what.to),
-            what.by.as_deref(),
-            what.reason.as_deref(),
-        ),
+        Some(from) => {
+            let text = match &what.to {
+                to if to == from => format!("Signing resumed on {to}"),
+                to => format!("Signing moved from {from} to {to}"),
+            };
+            line(place, &text, what.by.as_deref(), what.reason.as_deref())
+        }
         None => line(place, &format!("Signing began on {}", what.to), None, None),
     };
     let mut lines = join_bulk(&wanted.map(describe).collect::<Vec<_>>());

@@ -9,8 +9,10 @@ use interlock_health::uptime::{Counts, Stretch};
 use serde::Serialize;
 use std::ops::RangeInclusive;
 
-/// A fault has lasted at most this long when an alarm or a failover records it.
-const DETECTION_MS: u64 = 15_000;
+/// A fault has lasted at most this long when a failover records it.
+const FAILOVER_AFTER_MS: u64 = 15_000;
+/// The same for an alarm. That of a key without requests waits for several blocks first.
+const ALARM_AFTER_MS: u64 = 60_000;
 /// The times of blocks are rounded down to seconds.
 const ROUNDING_MS: u64 = 1_000;
 
@@ -85,7 +87,8 @@ impl Cause {
         let since_ms = match kind {
             // The old signer is stopped first.
             CauseKind::Added => 0,
-            CauseKind::Alarm | CauseKind::HolderFault => ms.saturating_sub(DETECTION_MS),
+            CauseKind::Alarm => ms.saturating_sub(ALARM_AFTER_MS),
+            CauseKind::HolderFault => ms.saturating_sub(FAILOVER_AFTER_MS),
             _ => ms,
         };
         Some(Self { kind, detail, span_ms: since_ms..=ms })
@@ -110,7 +113,9 @@ pub(super) fn outages(stretches: &[Stretch], causes: &[&Cause]) -> Vec<Outage> {
     let mut outages = Vec::new();
     let mut good_ms = 0;
 
-    let mut groups = stretches.chunk_by(|one, next| is_lost(one) && is_lost(next)).peekable();
+    let continues =
+        |one: &Stretch, next: &Stretch| is_lost(one) && is_lost(next) && !is_stopped(one, next, causes);
+    let mut groups = stretches.chunk_by(continues).peekable();
     while let Some(group) = groups.next() {
         let (first, last) = (&group[0], &group[group.len() - 1]);
         if !is_lost(first) {
@@ -130,6 +135,13 @@ pub(super) fn outages(stretches: &[Stretch], causes: &[&Cause]) -> Vec<Outage> {
         });
     }
     outages
+}
+
+/// Whether the key was stopped between these stretches. Then the second one has a cause of its own.
+fn is_stopped(one: &Stretch, next: &Stretch, causes: &[&Cause]) -> bool {
+    let cause = cause_of(std::slice::from_ref(next), one.last_ms, next.last_ms, causes);
+    next.outcome == Some(Outcome::Missed)
+        && cause.is_some_and(|cause| matches!(cause.kind, CauseKind::Copy | CauseKind::Stopped))
 }
 
 /// `good_ms` and `next_ms` are the times of the blocks around the lost ones.
@@ -155,16 +167,20 @@ mod tests {
     use super::super::entry::Change;
     use super::*;
 
-    /// A block every 5 s. The votes of the heights 20 to 39 are lost, the first one at 105 s.
+    /// Each has 20 blocks of 5 s.
+    fn stretches(outcomes: [Outcome; 3]) -> Vec<Stretch> {
+        let stretch = |(first, outcome): (u64, Outcome)| Stretch {
+            heights: first..first + 20,
+            first_ms: first * 5_000,
+            last_ms: (first + 19) * 5_000,
+            outcome: Some(outcome),
+        };
+        [0, 20, 40].into_iter().zip(outcomes).map(stretch).collect()
+    }
+
+    /// The votes of the heights 20 to 39 are lost, the first one at 105 s.
     fn kind_of(outcome: Outcome, causes: &[&Cause]) -> Option<CauseKind> {
-        let stretches =
-            [(0, Outcome::Signed), (20, outcome), (40, Outcome::Signed)].map(|(first, outcome)| Stretch {
-                heights: first..first + 20,
-                first_ms: first * 5_000,
-                last_ms: (first + 19) * 5_000,
-                outcome: Some(outcome),
-            });
-        outages(&stretches, causes)[0].cause_kind
+        outages(&stretches([Outcome::Signed, outcome, Outcome::Signed]), causes)[0].cause_kind
     }
 
     fn change(kind: &'static str) -> Entry {
@@ -190,7 +206,7 @@ mod tests {
             (moved(MoveCause::Drill), CauseKind::Drill, 95..=105),
             (moved(MoveCause::Operator), CauseKind::Failover, 95..=105),
             (moved(MoveCause::Automatic), CauseKind::HolderFault, 95..=120),
-            (Entry::Alarm("down".into()), CauseKind::Alarm, 95..=120),
+            (Entry::Alarm("down".into()), CauseKind::Alarm, 95..=165),
             (change("added"), CauseKind::Added, 95..=200),
         ] {
             for second in 0..300 {
@@ -205,6 +221,16 @@ mod tests {
         let drill = Cause::of(&moved(MoveCause::Drill), 96_000).unwrap();
         let alarm = Cause::of(&Entry::Alarm("down".into()), 112_000).unwrap();
         assert_eq!(kind_of(Outcome::Missed, &[&drill, &alarm]), Some(CauseKind::Alarm));
+    }
+
+    #[test]
+    fn a_freeze_during_late_votes_begins_another_outage() {
+        let stretches = stretches([Outcome::Signed, Outcome::NotIncluded, Outcome::Missed]);
+        let freeze = Cause::of(&change("frozen"), 202_000).unwrap();
+        let kinds = |causes| outages(&stretches, causes).iter().map(|it| it.cause_kind).collect::<Vec<_>>();
+
+        assert_eq!(kinds(&[]), [Some(CauseKind::Late)]);
+        assert_eq!(kinds(&[&freeze]), [Some(CauseKind::Late), Some(CauseKind::Stopped)]);
     }
 
     #[test]
