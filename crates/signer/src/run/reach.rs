@@ -1,6 +1,6 @@
 //! Checks that this machine reaches what a new key will need. It opens no secret of the key, and changes nothing.
 
-use crate::comet_rpc::CometNode;
+use crate::adapter::cometbft::rpc::CometNode;
 use crate::config::{CosignerConfig, KeyConfig, SignerConfig};
 use crate::enroll::{EnrollError, read};
 use crate::open::{StartError, open_certificate};

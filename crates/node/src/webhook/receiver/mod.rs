@@ -82,7 +82,7 @@ impl Receiver {
         })
     }
 
-    /// Whether this answer refuses the secret, and not the post. PagerDuty has the secret in the body, as `routing_key`.
+    /// Whether this answer refuses the secret, and not the post. PagerDuty's secret is the field `routing_key`.
     pub(super) fn refuses_secret(&self, status: u16, answer: &str) -> bool {
         match (self, status) {
             (Self::PagerDuty, 400) => answer.to_lowercase().contains("routing"),
