@@ -11,6 +11,8 @@ use tonic::{Code, Response, Status};
 
 /// Longest wait for a page. A node may have to search many records for a few matches.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The head of the event trail has up to 150 bytes for each Ethereum validator.
+const HEAD_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 pub(crate) fn or_default<T: Default>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
     match answer {
@@ -62,7 +64,8 @@ impl OperatorClient {
         page: Option<u64>,
     ) -> Result<v1::EventTrailResponse, OperatorError> {
         let answered = self.first_answer(Some(node_id), PAGE_TIMEOUT, |channel| async move {
-            or_default(Rpc::new(channel).event_trail(v1::EventTrailRequest { page }).await)
+            let mut rpc = Rpc::new(channel).max_decoding_message_size(HEAD_BYTES_MAX);
+            or_default(rpc.event_trail(v1::EventTrailRequest { page }).await)
         });
         answered.await.map(|(_, response)| response)
     }

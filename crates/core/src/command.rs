@@ -289,7 +289,7 @@ fn is_empty<T>(list: &&Vec<T>) -> bool {
 }
 
 /// The encoder passes a reference to a reference for a field of an enum variant.
-fn is_false(flag: &&bool) -> bool {
+pub(crate) fn is_false(flag: &&bool) -> bool {
     !**flag
 }
 

@@ -76,6 +76,18 @@ pub enum Standing {
     /// For a double sign.
     #[n(3)]
     Tombstoned,
+    /// The rest are those of Ethereum. A key without a deposit is pending too.
+    #[n(4)]
+    Pending,
+    #[n(5)]
+    Active,
+    /// It has its duties until the epoch of its exit.
+    #[n(6)]
+    Exiting,
+    #[n(7)]
+    Exited,
+    #[n(8)]
+    Slashed,
 }
 
 impl Standing {
@@ -86,6 +98,11 @@ impl Standing {
             Self::NotInSet => "not_in_set",
             Self::Jailed => "jailed",
             Self::Tombstoned => "tombstoned",
+            Self::Pending => "pending",
+            Self::Active => "active",
+            Self::Exiting => "exiting",
+            Self::Exited => "exited",
+            Self::Slashed => "slashed",
         }
     }
 }

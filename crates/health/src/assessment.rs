@@ -135,7 +135,13 @@ impl Assessment {
         let name = &facts.record.name;
         for problem in health.of_signers {
             let entry = self.of_signers.entry((problem.subject.clone(), problem.kind));
-            let entry = entry.and_modify(|(first, _, more)| {
+            let entry = entry.and_modify(|(first, first_key, more)| {
+                if problem.severity < first.severity {
+                    first.severity = problem.severity;
+                    first.text.clone_from(&problem.text);
+                    first.cause.clone_from(&problem.cause);
+                    first_key.clone_from(name);
+                }
                 first.is_expected &= problem.is_expected;
                 first.is_announced &= problem.is_announced;
                 *more += 1;

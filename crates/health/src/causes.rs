@@ -1,7 +1,7 @@
 //! Finds the problems that follow from another one, so that an operator reads one cause instead of its symptoms.
 
 use crate::kind::{Kind, Source};
-use crate::problem::{Problem, Subject, first_few};
+use crate::problem::{Problem, Severity, Subject, first_few};
 use std::collections::BTreeMap;
 
 /// Links the problems of one key to each other, and to those of its signers. A cause is never one of its own effects,
@@ -16,6 +16,7 @@ pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
     let of_signer = |kind: Option<Kind>| {
         of_signers.iter().find(|it| kind.is_none_or(|kind| kind == it.kind)).map(Problem::id)
     };
+    let unasked = of_signers.iter().find(|it| it.severity == Severity::Critical).map(Problem::id);
 
     for problem in problems.iter_mut() {
         problem.cause = match problem.kind {
@@ -31,7 +32,9 @@ pub(crate) fn link_key(problems: &mut [Problem], of_signers: &[Problem]) {
             | Kind::Refused
             | Kind::NotVoting
             | Kind::Silent
-            | Kind::MissingBlocks => stop.clone().filter(|(kind, _)| *kind != problem.kind),
+            | Kind::MissingBlocks => {
+                stop.clone().filter(|(kind, _)| *kind != problem.kind).or(unasked.clone())
+            }
             _ => None,
         };
     }

@@ -4,9 +4,11 @@ use crate::expiry::rough_time;
 use crate::key::KeyFacts;
 use crate::kind::Kind;
 use crate::problem::{Problem, Severity, Subject};
+use crate::sight::Course;
 use crate::uptime::{Losses, seconds_for};
 use interlock_core::text::word;
 use interlock_core::witness::{Block, Outcome, Standing};
+use std::ops::Range;
 
 /// Votes are missing if the newest block lacks one, and at least half of this many newest blocks.
 const RECENT_BLOCKS: usize = 10;
@@ -80,6 +82,8 @@ pub struct ChainFacts {
     pub is_unwatched: bool,
     pub downtime: Option<Downtime>,
     pub nodes: Vec<WatchedNode>,
+    /// Of an Ethereum validator: the newest recorded epochs, as far back as each lacks its attestation.
+    pub missed_epochs: Range<u64>,
 }
 
 impl ChainFacts {
@@ -167,7 +171,7 @@ pub(crate) fn assess_chain(
     key: &Subject,
     is_explained: bool,
     was_losing: bool,
-    was_in_set: bool,
+    course: &Course,
 ) -> Vec<Problem> {
     let Some(chain) = facts.chain else { return Vec::new() };
     // Outside the validator set, the wait cannot end, and costs no block.
@@ -182,14 +186,26 @@ pub(crate) fn assess_chain(
             key,
             "jailed for downtime, or by another rule such as too little own stake: unjail it",
         )),
-        Some(Standing::NotInSet) if was_in_set => {
+        Some(Standing::NotInSet) if course.was_in_set => {
             Some(Problem::new(Severity::Critical, Kind::NotInSet, key, "not in the validator set any more"))
         }
         Some(Standing::NotInSet) => Some(Problem::of(Kind::NotInSet, key, "not in the validator set")),
         Some(Standing::InSet) if !is_explained && waiting.is_none() && chain.misses_blocks() => {
             Some(Problem::of(Kind::MissingBlocks, key, "most recent blocks lack its vote"))
         }
-        Some(Standing::InSet) | None => None,
+        Some(Standing::Slashed) => Some(Problem::of(
+            Kind::Slashed,
+            key,
+            "slashed, permanently: find and stop the copy that signed, because other keys may have the same copy",
+        )),
+        Some(Standing::Active | Standing::Exiting) if !is_explained && course.loses_attestations(facts) => {
+            let text = "the chain lacks its attestations: check that its validator client has the key, and its beacon node";
+            Some(Problem::of(Kind::MissingBlocks, key, text))
+        }
+        Some(
+            Standing::InSet | Standing::Pending | Standing::Active | Standing::Exiting | Standing::Exited,
+        )
+        | None => None,
     };
     let problems = [
         chain.foreign.as_ref().map(|text| Problem::of(Kind::ForeignSignature, key, text)),

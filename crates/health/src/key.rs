@@ -5,7 +5,7 @@ use crate::chain::{ChainFacts, assess_chain};
 use crate::kind::{Kind, Source};
 use crate::new_key::{Installation, is_new_key};
 use crate::problem::{Problem, Severity, Subject};
-use crate::report::Refusals;
+use crate::report::{RefusalCause, Refusals};
 use crate::rhythm::{Rhythm, SILENCE_MIN};
 use crate::shares::assess_shares;
 use crate::sight::{Course, Sight};
@@ -15,7 +15,7 @@ use crate::signers::{
 use interlock_core::book::RULES_WITH_BAKERS;
 use interlock_core::text::word;
 use interlock_core::witness::Standing;
-use interlock_core::{KeyId, KeyRecord, KeyState, Policy, Position, Protocol};
+use interlock_core::{KeyId, KeyRecord, KeyState, Policy, Position, Protocol, Rule};
 use std::time::{Duration, Instant};
 
 /// A key that signs is never behind its chain by more heights than this. Neither is its second validator node.
@@ -144,6 +144,12 @@ impl KeyFacts<'_> {
         self.record.state == KeyState::Active
     }
 
+    /// Whether its Ethereum validator has no duties, so that no client asks.
+    pub(crate) fn owes_nothing(&self) -> bool {
+        let standing = self.chain.and_then(|chain| chain.standing);
+        matches!(standing, Some(Standing::Pending | Standing::Exited | Standing::Slashed))
+    }
+
     pub(crate) fn has_identity_lease(&self) -> bool {
         self.record.policy.lease_ttl_ms.is_some()
     }
@@ -213,7 +219,7 @@ impl KeyHistory {
             &key,
             problems.iter().any(explains),
             self.first_seen.has(&Kind::LosingBlocks),
-            self.course.was_in_set,
+            &self.course,
         ));
         let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
         if is_explained {
@@ -254,7 +260,7 @@ impl KeyHistory {
     fn sight(&self, facts: &KeyFacts<'_>, problems: &[Problem], activity: &Activity, now: Instant) -> Sight {
         let mut sight = self.course.sight(facts, now);
         sight.is_stopped = problems.iter().any(Problem::stops_signing);
-        sight.is_idle = activity.is_idle;
+        sight.is_idle = activity.is_idle && !facts.owes_nothing();
 
         // After an outage, a silence is no problem for some time. But it is no recovery either.
         let is_judged = problems.iter().any(|problem| problem.kind.source() == Source::Signatures);
@@ -264,6 +270,7 @@ impl KeyHistory {
 
     fn is_overdue(&self, facts: &KeyFacts<'_>, activity: &Activity) -> bool {
         match activity.signed_ago {
+            _ if facts.owes_nothing() => false,
             Some(ago) => self.silence_max(facts).is_some_and(|limit| ago > limit),
             None => facts.has_silence_alarm,
         }
@@ -296,6 +303,7 @@ impl KeyHistory {
             activity.shares = Some(shares);
             found.extend(problem);
         }
+        found.extend(assess_wait(facts, key));
         // Refusals are the effect of the problems above, if there is one.
         if !found.iter().any(|problem| problem.severity == Severity::Critical) {
             let refused = refusals(facts).find(|(_, refusals)| self.loses_votes(facts, refusals, now));
@@ -374,6 +382,14 @@ fn is_short_pause(facts: &KeyFacts<'_>, activity: &Activity) -> bool {
         (Some(chain), Some(signed), Some(ago)) => ago < PAUSE_MAX && chain.confirms_pause(signed.height()),
         _ => false,
     }
+}
+
+/// An Ethereum key is refused until beacon nodes show that no copy signs. Its signer counts a refusal as lost only if
+/// that takes longer than planned.
+fn assess_wait(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
+    let waits = RefusalCause::Rule(Rule::Witnessed.number());
+    let (_, wait) = refusals(facts).find(|(_, it)| facts.record.is_starting && it.cause == Some(waits))?;
+    Some(Problem { is_expected: wait.lost == 0, ..Problem::of(Kind::Waiting, key, &wait.text) })
 }
 
 /// Earlier releases gave Tezos keys the policy of CometBFT keys. No release changes the policy of a key automatically.

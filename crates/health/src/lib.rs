@@ -53,7 +53,7 @@ pub use problem::{Problem, Severity, Subject};
 pub use process::{Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
 pub use report::{
     COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, ShareAnswer,
-    Shares, SignerReport, one_line,
+    Shares, SignerReport, Unreadable, one_line,
 };
 pub use rhythm::LOOK_EVERY;
 pub use sight::Sight;

@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 /// An installation that takes longer may have been forgotten.
 pub const INSTALLATION_TIME: Duration = Duration::from_mins(15);
 
-/// Whether the key waits for its first signature. Ethereum keys need no installation, and wait for weeks.
+/// Whether the key waits for its first signature. An Ethereum key with a lease can wait for weeks.
 pub fn is_new_key(record: &KeyRecord) -> bool {
     // A key that came with its last signature is never `unused`, because it may repeat that one.
-    (record.unused.is_some() || record.never_had_a_lease()) && record.chain.protocol() != Protocol::Ethereum
+    let is_new = record.unused.is_some() || record.never_had_a_lease();
+    is_new && (record.policy.shared || record.chain.protocol() != Protocol::Ethereum)
 }
 
 #[derive(Debug, Clone)]
@@ -50,7 +51,9 @@ impl Installation {
         let has_only_earlier_blocks =
             newest_block.is_some_and(|block| Some(block.height) <= self.first_height);
 
-        for problem in problems.filter(|problem| is_missing_part(problem.kind)) {
+        // A signer that runs already gets a new Ethereum key with its next reload.
+        let awaits_reload = |kind| kind == Kind::SignerUnfit && facts.record.policy.shared;
+        for problem in problems.filter(|it| is_missing_part(it.kind) || awaits_reload(it.kind)) {
             let id = (problem.kind, problem.subject.clone());
             if is_new || before.contains(&id) {
                 problem.is_expected = true;

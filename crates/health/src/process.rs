@@ -3,7 +3,7 @@
 use crate::expiry::{DAY_SECONDS, mild_urgency, urgency};
 use crate::kind::Kind;
 use crate::problem::{Problem, Severity, Subject};
-use crate::report::ForkReport;
+use crate::report::{ForkReport, Unreadable};
 use interlock_core::SignerId;
 
 /// If a node lacks more committed entries than this, it is still catching up.
@@ -116,6 +116,7 @@ pub struct ProcessFacts {
     pub fork_seconds: Option<i64>,
     pub witness_error: Option<String>,
     pub signs_any_exit: bool,
+    pub unreadable: Option<Unreadable>,
 }
 
 pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
@@ -147,7 +148,13 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         let text = "any client can exit its validators: set voluntary_exits in [ethereum] to \"refuse\", or to \"allow\" to keep this";
         Problem::of(Kind::AnyExit, signer, text)
     });
+    let unreadable = facts.unreadable.iter().map(|Unreadable { example, costs_duties }| {
+        let severity = if *costs_duties { Severity::Critical } else { Severity::Warning };
+        let text = format!("it refuses requests of its validator client, such as {example}");
+        Problem::new(severity, Kind::SignerCannotRead, signer, text)
+    });
     mistakes
+        .chain(unreadable)
         .chain(load)
         .chain(certificate)
         .chain(token)

@@ -30,6 +30,17 @@ pub struct SignerReport {
     pub witness_error: Option<String>,
     /// Any client can get a voluntary exit signed, and no setting says so.
     pub signs_any_exit: bool,
+    /// Whether an Ethereum client asks for attestations at its usual pace. `None`: no pace is known.
+    pub client_asks: Option<bool>,
+    pub unreadable: Option<Unreadable>,
+}
+
+/// Requests of an Ethereum client that a signer cannot read, or that are of another fork.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unreadable {
+    pub example: String,
+    /// Blocks or attestations are among them.
+    pub costs_duties: bool,
 }
 
 /// What an Ethereum signer has found out about the next fork of its network.
@@ -92,7 +103,7 @@ pub struct Refusals {
     pub position: Option<Position>,
     /// The first refusal with the newest cause. It begins with its rule, if it has one.
     pub text: String,
-    /// The cause of `text`. Only the process that counts knows it.
+    /// The cause of `text`. Other processes learn only a rule.
     pub cause: Option<RefusalCause>,
 }
 

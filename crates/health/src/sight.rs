@@ -6,14 +6,19 @@ use crate::kind::{Kind, Source};
 use crate::problem::{Subject, first_few};
 use crate::signers::SignerFacts;
 use interlock_core::witness::{Outcome, Standing};
-use interlock_core::{Epoch, KeyState, identity};
+use interlock_core::{Epoch, KeyState, Watermark, identity};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// If all signers are connected for this long and none watches the chain, an operator has removed the witness.
 const UNWATCHED_AFTER: Duration = Duration::from_secs(30);
 /// A healthy key may miss this many of the newest blocks.
 const MISSED_MAX: usize = 1;
+/// An Ethereum validator has a problem after this many missed epochs in a row.
+const MISSED_EPOCHS_MIN: u64 = 3;
+/// If an account is so many epochs behind the signatures, an operator has removed the witness. That is a day.
+const ACCOUNT_AGE_MAX: u64 = 225;
 /// A message mentions a failover for this long.
 const FAILOVER_SHOWN: Duration = Duration::from_mins(15);
 /// A longer word in a reason is a signature. It would fill the screen of a pager.
@@ -57,6 +62,8 @@ pub(crate) struct Course {
     unwatched_since: Option<Instant>,
     epoch: Option<Epoch>,
     granted_at: Option<Instant>,
+    /// The newest epochs in a row with an approved attestation.
+    attested: Range<u64>,
 }
 
 impl Course {
@@ -83,6 +90,30 @@ impl Course {
         if self.epoch.replace(facts.record.epoch).is_some_and(|before| before != facts.record.epoch) {
             self.granted_at = Some(now);
         }
+
+        if let Watermark::Ethereum(marks) = &facts.record.watermark
+            && let Some(epoch) = marks.attestation.map(|newest| newest.target_epoch)
+        {
+            let first = if epoch > self.attested.end { epoch } else { self.attested.start };
+            self.attested = first..epoch.saturating_add(1);
+        }
+    }
+
+    /// The newest recorded epochs without an attestation, if they are a problem.
+    fn missed_epochs<'a>(&self, facts: &KeyFacts<'a>) -> Option<&'a Range<u64>> {
+        let missed = &facts.chain?.missed_epochs;
+        let is_recent = self.attested.end.saturating_sub(missed.end) < ACCOUNT_AGE_MAX;
+        (is_recent && missed.end - missed.start >= MISSED_EPOCHS_MIN).then_some(missed)
+    }
+
+    /// The account is two epochs late, so it shows an outage after its end. Only these misses are news: those of
+    /// signed attestations, and those of a key that was never asked.
+    pub(crate) fn loses_attestations(&self, facts: &KeyFacts<'_>) -> bool {
+        self.missed_epochs(facts).is_some_and(|missed| {
+            let signed =
+                missed.end.min(self.attested.end).saturating_sub(missed.start.max(self.attested.start));
+            signed >= MISSED_EPOCHS_MIN || facts.record.unused.is_some()
+        })
     }
 
     pub(crate) fn sight(&self, facts: &KeyFacts<'_>, now: Instant) -> Sight {
@@ -102,7 +133,7 @@ impl Course {
         sight.is_blind = chain.standing.is_none();
         sight.lacks_downtime =
             has_missed && chain.standing == Some(Standing::InSet) && chain.downtime.is_none();
-        sight.is_recovering = chain.recently_missed() > MISSED_MAX;
+        sight.is_recovering = chain.recently_missed() > MISSED_MAX || self.missed_epochs(facts).is_some();
         sight
     }
 }

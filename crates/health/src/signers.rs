@@ -19,6 +19,8 @@ pub struct SignerFacts<'a> {
     /// An operator has announced work on it.
     pub is_announced: bool,
     pub disk_failed: bool,
+    /// See [`crate::SignerReport::client_asks`].
+    pub client_asks: Option<bool>,
     pub report: Option<&'a KeyReport>,
     /// `None`: unknown.
     pub release: Option<Release>,
@@ -111,6 +113,12 @@ impl KeyFacts<'_> {
         !self.has_identity_lease() && !self.has_no_duties()
     }
 
+    /// Whether the client of this signer has stopped asking, although the key has duties.
+    fn is_unasked(&self, signer: &SignerFacts<'_>) -> bool {
+        let has_duties = self.is_active() && !self.record.is_starting && !self.owes_nothing();
+        has_duties && signer.client_asks == Some(false) && matches!(signer.link, Link::Open { .. })
+    }
+
     /// The severity of a missing signer. Other nodes cannot know whether it reaches the leader.
     fn if_leader(&self, severity: Severity) -> Severity {
         if self.viewpoint == Viewpoint::Leader { severity } else { Severity::Unknown }
@@ -198,6 +206,7 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::None | Link::WithoutKey => None,
         Link::Closed(lasted) | Link::Silent(lasted) => Some(lasted),
         Link::Open { .. } if signer.is_cosigner_only() || !facts.needs_node() => return None,
+        Link::Open { .. } if facts.is_unasked(signer) => return Some(assess_unasked(facts, signer)),
         Link::Open { node_gone: lasted @ Some(_), .. } => {
             return problem(
                 Kind::SignerWithoutNode,
@@ -227,6 +236,31 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
     };
     let severity = facts.if_leader(Severity::Warning);
     problem(Kind::SignerDisconnected, text, lasted).map(|problem| Problem { severity, ..problem })
+}
+
+/// A signer can have thousands of keys, so their silence is its problem. If no signer of a key is asked, the first
+/// silent one stands for all.
+fn assess_unasked(facts: &KeyFacts<'_>, signer: &SignerFacts<'_>) -> Problem {
+    let subject = Subject::Signer(signer.name.clone());
+    let mut problem =
+        Problem::of(Kind::SignerWithoutNode, &subject, "its validator client has stopped asking");
+    let is_covered = facts.others.iter().any(|other| other.is_ready && other.client_asks == Some(true));
+
+    if !is_covered {
+        match facts.others.iter().find(|other| facts.is_unasked(other)) {
+            Some(first) if first.name != signer.name => {
+                problem.cause = Some((problem.kind, Subject::Signer(first.name.clone())));
+            }
+            _ => {
+                problem.severity = facts.if_leader(Severity::Critical);
+                problem.text += ", and no other signer is asked";
+            }
+        }
+    }
+    if facts.is_announced || is_covered && signer.is_announced {
+        problem.announce();
+    }
+    problem
 }
 
 /// Marks the problems of a key that announced work explains. Work on some of its signers explains no lost vote.

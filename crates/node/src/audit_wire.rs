@@ -164,6 +164,8 @@ pub fn describe_event(event: &Event) -> String {
         Fact::Standing(Standing::NotInSet) => "not in the validator set".to_owned(),
         Fact::Standing(Standing::Jailed) => "jailed".to_owned(),
         Fact::Standing(Standing::Tombstoned) => "slashed for a double sign".to_owned(),
+        Fact::Standing(standing) => format!("validator {}", standing.label()),
+        Fact::Epochs(_, sheets) => format!("duties of {} validators", sheets.len()),
         Fact::Alarm(alarm) if alarm.is_open => {
             format!("{}: {}: {}", alarm.severity, alarm.subject, alarm.text)
         }

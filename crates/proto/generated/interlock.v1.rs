@@ -349,7 +349,8 @@ pub struct KeyActivity {
 /// What the chain shows of a key, in the newest blocks that a witness saw: at most 100.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChainActivity {
-    /// "in_set", "not_in_set", "jailed" or "tombstoned". Absent: unknown.
+    /// "in_set", "not_in_set", "jailed" or "tombstoned". For Ethereum: "pending", "active", "exiting", "exited" or
+    /// "slashed", and no blocks are counted. Absent: unknown.
     #[prost(string, optional, tag = "1")]
     pub standing: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, tag = "2")]
@@ -911,6 +912,15 @@ pub struct SignerReport {
     /// Any client can get a voluntary exit signed, and no setting says so.
     #[prost(bool, tag = "11")]
     pub signs_any_exit: bool,
+    /// Whether a validator client asks for attestations at its usual pace. Absent: no pace is known.
+    #[prost(bool, optional, tag = "12")]
+    pub client_asks: ::core::option::Option<bool>,
+    /// Requests of a validator client that cannot be read, or are of another fork: an example, for people.
+    #[prost(string, optional, tag = "13")]
+    pub unreadable_request: ::core::option::Option<::prost::alloc::string::String>,
+    /// Blocks or attestations are among them.
+    #[prost(bool, tag = "14")]
+    pub unreadable_duty: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {
@@ -947,6 +957,9 @@ pub struct Refusals {
     /// One line for people.
     #[prost(string, tag = "4")]
     pub text: ::prost::alloc::string::String,
+    /// The number of the rule in `text`. Absent: no rule refused, or a release that does not say.
+    #[prost(uint32, optional, tag = "5")]
+    pub rule: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CosignerStatus {
@@ -1509,7 +1522,7 @@ pub struct SetShareResponse {
 pub struct WitnessRequest {
     #[prost(bytes = "vec", tag = "1")]
     pub cluster_id: ::prost::alloc::vec::Vec<u8>,
-    #[prost(oneof = "witness_request::Seen", tags = "2, 3")]
+    #[prost(oneof = "witness_request::Seen", tags = "2, 3, 4, 5")]
     pub seen: ::core::option::Option<witness_request::Seen>,
 }
 /// Nested message and enum types in `WitnessRequest`.
@@ -1520,6 +1533,10 @@ pub mod witness_request {
         Chain(super::ChainReport),
         #[prost(message, tag = "3")]
         Live(super::LiveReport),
+        #[prost(message, tag = "4")]
+        Standings(super::StandingReport),
+        #[prost(message, tag = "5")]
+        Epoch(super::EpochReport),
     }
 }
 /// What the nodes of a CometBFT chain show about one key.
@@ -1635,6 +1652,54 @@ pub struct LiveReport {
     #[prost(bool, tag = "4")]
     pub freeze: bool,
 }
+/// The standings of Ethereum validators. Before rule version 9, they are not stored.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StandingReport {
+    /// At most 1000. Keys that the caller is not registered for are ignored.
+    #[prost(message, repeated, tag = "1")]
+    pub validators: ::prost::alloc::vec::Vec<ValidatorStanding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValidatorStanding {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "Standing", tag = "2")]
+    pub standing: i32,
+    /// Freezes a slashed key. Set this only if two nodes show the slashing.
+    #[prost(bool, tag = "3")]
+    pub freeze: bool,
+}
+/// What Ethereum validators did in one epoch. For each key, only an epoch after the last recorded one counts.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EpochReport {
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    /// The time of slot 0, in seconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub genesis_seconds: u64,
+    #[prost(uint64, tag = "3")]
+    pub epoch_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub slots_per_epoch: u64,
+    /// False: it is unknown which validators had to propose.
+    #[prost(bool, tag = "5")]
+    pub has_proposals: bool,
+    /// At most 1000. Keys that the caller is not registered for are ignored.
+    #[prost(message, repeated, tag = "6")]
+    pub validators: ::prost::alloc::vec::Vec<ValidatorDuties>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ValidatorDuties {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    /// SIGNED, MISSED, or NOT_IN_SET if no attestation was owed.
+    #[prost(enumeration = "BlockOutcome", tag = "2")]
+    pub attestation: i32,
+    #[prost(uint64, repeated, tag = "3")]
+    pub proposed_slots: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "4")]
+    pub missed_slots: ::prost::alloc::vec::Vec<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WitnessResponse {
     /// The keys of this request that something else signs with.
@@ -1648,6 +1713,12 @@ pub struct WitnessResponse {
     /// The `readable` heights that the event trail lacks, in rising order. At most 64; none before rule version 9.
     #[prost(message, repeated, tag = "4")]
     pub gaps: ::prost::alloc::vec::Vec<Heights>,
+    /// For a StandingReport: the cluster records an EpochReport.
+    #[prost(bool, tag = "5")]
+    pub keeps_epochs: bool,
+    /// For a StandingReport: the lowest epoch that follows the last recorded one of a key. Absent: no key has one.
+    #[prost(uint64, optional, tag = "6")]
+    pub next_epoch: ::core::option::Option<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1770,6 +1841,12 @@ pub enum Standing {
     Jailed = 3,
     /// For a double sign.
     Tombstoned = 4,
+    /// The others are those of Ethereum validators. This one also stands for a key without a deposit.
+    Pending = 5,
+    Active = 6,
+    Exiting = 7,
+    Exited = 8,
+    Slashed = 9,
 }
 impl Standing {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1783,6 +1860,11 @@ impl Standing {
             Self::NotInSet => "STANDING_NOT_IN_SET",
             Self::Jailed => "STANDING_JAILED",
             Self::Tombstoned => "STANDING_TOMBSTONED",
+            Self::Pending => "STANDING_PENDING",
+            Self::Active => "STANDING_ACTIVE",
+            Self::Exiting => "STANDING_EXITING",
+            Self::Exited => "STANDING_EXITED",
+            Self::Slashed => "STANDING_SLASHED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1793,6 +1875,11 @@ impl Standing {
             "STANDING_NOT_IN_SET" => Some(Self::NotInSet),
             "STANDING_JAILED" => Some(Self::Jailed),
             "STANDING_TOMBSTONED" => Some(Self::Tombstoned),
+            "STANDING_PENDING" => Some(Self::Pending),
+            "STANDING_ACTIVE" => Some(Self::Active),
+            "STANDING_EXITING" => Some(Self::Exiting),
+            "STANDING_EXITED" => Some(Self::Exited),
+            "STANDING_SLASHED" => Some(Self::Slashed),
             _ => None,
         }
     }

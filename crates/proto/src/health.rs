@@ -3,7 +3,8 @@
 use crate::{ConversionError, any_position_from_wire, any_position_to_wire, key_id, v1};
 use interlock_core::{KeyId, SignerId};
 use interlock_health::{
-    Fault, ForkReport, KeyReport, Problem, Refusals, ShareAnswer, Shares, SignerReport, one_line,
+    Fault, ForkReport, KeyReport, Problem, RefusalCause, Refusals, ShareAnswer, Shares, SignerReport,
+    Unreadable, one_line,
 };
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ const ANSWERS: [(ShareAnswer, v1::ShareAnswer); 5] = [
     (ShareAnswer::Mismatch, v1::ShareAnswer::Mismatch),
 ];
 
-fn to_wire<T: PartialEq + Copy, W: Into<i32> + Copy>(table: &[(T, W)], value: Option<T>) -> i32 {
+pub(crate) fn to_wire<T: PartialEq + Copy, W: Into<i32> + Copy>(table: &[(T, W)], value: Option<T>) -> i32 {
     table.iter().find(|(known, _)| Some(*known) == value).map_or(0, |(_, wire)| (*wire).into())
 }
 
@@ -42,6 +43,10 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
             lost: refusals.lost,
             position: refusals.position.map(any_position_to_wire),
             text: refusals.text.clone(),
+            rule: match refusals.cause {
+                Some(RefusalCause::Rule(rule)) => Some(rule),
+                _ => None,
+            },
         }),
         threshold: report.shares.as_ref().map_or(0, |shares| shares.threshold.into()),
         cosigners: report.shares.iter().flat_map(|shares| &shares.cosigners).map(cosigner).collect(),
@@ -58,6 +63,9 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         fork_at: report.fork.at_unix_seconds,
         witness_error: report.witness_error.clone(),
         signs_any_exit: report.signs_any_exit,
+        client_asks: report.client_asks,
+        unreadable_request: report.unreadable.as_ref().map(|it| it.example.clone()),
+        unreadable_duty: report.unreadable.as_ref().is_some_and(|it| it.costs_duties),
         fork_conflict: report.fork.conflict.clone(),
         keys: report.keys.iter().map(details).collect(),
     }
@@ -74,6 +82,9 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
         version: wire.version.as_deref().map(one_line),
         witness_error: wire.witness_error.as_deref().map(one_line),
         signs_any_exit: wire.signs_any_exit,
+        client_asks: wire.client_asks,
+        unreadable: (wire.unreadable_request.as_deref())
+            .map(|example| Unreadable { example: one_line(example), costs_duties: wire.unreadable_duty }),
         fork: ForkReport {
             at_unix_seconds: wire.fork_at,
             advice: wire.fork_advice.as_deref().map(one_line),
@@ -86,7 +97,8 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
 fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
     let refusals = |wire: &v1::Refusals| {
         let position = wire.position.as_ref().map(|at| any_position_from_wire(Some(at))).transpose()?;
-        Ok(Refusals { count: wire.count, lost: wire.lost, position, text: one_line(&wire.text), cause: None })
+        let cause = wire.rule.map(RefusalCause::Rule);
+        Ok(Refusals { count: wire.count, lost: wire.lost, position, text: one_line(&wire.text), cause })
     };
     // No signer has an invalid name, so such a cosigner gives no share.
     let cosigner = |wire: &v1::CosignerStatus| {
@@ -143,7 +155,7 @@ mod tests {
             lost: 3,
             position: Some(Position::Generic([1, 2, 3])),
             text: "R13".into(),
-            cause: None,
+            cause: Some(RefusalCause::Rule(13)),
         };
         let of_fault = |(number, (fault, _)): (u8, (Fault, _))| {
             let (refusals, shares) = (Some(refusals.clone()), Some(shares.clone()).filter(|_| number > 0));
@@ -161,6 +173,8 @@ mod tests {
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
         let report = SignerReport {
             signs_any_exit: true,
+            client_asks: Some(false),
+            unreadable: Some(Unreadable { example: "BLOCK_V2".into(), costs_duties: true }),
             witness_error: Some("blind".into()),
             takes_trials: true,
             takes_no_lease: true,

@@ -59,8 +59,9 @@ pub use reports::{history_to_wire, report_to_wire, reports_from_wire};
 pub use request_id::{RequestId, RequestIdError};
 pub use windows::{reserved_from_wire, reserved_to_wire, watermark_from_wire, watermark_to_wire};
 pub use witness::{
-    WITNESSED_MAX, block_from_wire, content_to_wire, sighting_from_wire, standing_from_wire,
-    watched_node_from_wire, watched_node_to_wire,
+    WITNESSED_MAX, block_from_wire, content_to_wire, epoch_from_wire, epoch_to_wire, sighting_from_wire,
+    standing_from_wire, validator_standing_from_wire, validator_standing_to_wire, watched_node_from_wire,
+    watched_node_to_wire,
 };
 
 /// The event of `key export` has this text before the name of the key. The event trail stores it.

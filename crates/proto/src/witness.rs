@@ -1,11 +1,12 @@
 //! Conversions of what witnesses report.
 
-use crate::convert::{bytes, required};
-use crate::health::from_wire;
+use crate::convert::{bytes, key_id, required};
+use crate::health::{from_wire, to_wire};
 use crate::holder_signature::SIGNATURE_BYTES_MAX;
 use crate::{ConversionError, position_from_wire, timestamp_from_wire, timestamp_to_wire, v1};
 use interlock_core::Digest;
 use interlock_core::cometbft::Content;
+use interlock_core::events::{EpochClock, EpochNote, Proposal, ValidatorDuties};
 use interlock_core::witness::{Block, Outcome, Sighting};
 use interlock_health::{Standing, WatchedNode, one_line};
 
@@ -26,6 +27,13 @@ const STANDINGS: [(Standing, v1::Standing); 4] = [
     (Standing::Jailed, v1::Standing::Jailed),
     (Standing::Tombstoned, v1::Standing::Tombstoned),
 ];
+const VALIDATOR_STANDINGS: [(Standing, v1::Standing); 5] = [
+    (Standing::Pending, v1::Standing::Pending),
+    (Standing::Active, v1::Standing::Active),
+    (Standing::Exiting, v1::Standing::Exiting),
+    (Standing::Exited, v1::Standing::Exited),
+    (Standing::Slashed, v1::Standing::Slashed),
+];
 
 /// `None`: only a later release knows its outcome.
 pub fn block_from_wire(wire: &v1::SeenBlock) -> Option<Block> {
@@ -39,6 +47,52 @@ pub fn block_from_wire(wire: &v1::SeenBlock) -> Option<Block> {
 
 pub fn standing_from_wire(wire: i32) -> Option<Standing> {
     from_wire(&STANDINGS, wire)
+}
+
+/// Only for the standings of Ethereum.
+pub fn validator_standing_from_wire(wire: i32) -> Option<Standing> {
+    from_wire(&VALIDATOR_STANDINGS, wire)
+}
+
+pub fn validator_standing_to_wire(standing: Standing) -> i32 {
+    to_wire(&VALIDATOR_STANDINGS, Some(standing))
+}
+
+pub fn epoch_to_wire(note: &EpochNote) -> v1::EpochReport {
+    let duties = |duties: &ValidatorDuties| {
+        let slots =
+            |is_made| duties.proposals.iter().filter(move |it| it.is_made == is_made).map(|it| it.slot);
+        v1::ValidatorDuties {
+            key_id: duties.key.0.to_vec(),
+            attestation: to_wire(&OUTCOMES, Some(duties.attestation)),
+            proposed_slots: slots(true).collect(),
+            missed_slots: slots(false).collect(),
+        }
+    };
+    let EpochClock { genesis_seconds, epoch_ms, slots_per_epoch } = note.clock;
+    v1::EpochReport {
+        epoch: note.epoch,
+        genesis_seconds,
+        epoch_ms,
+        slots_per_epoch,
+        has_proposals: note.has_proposals,
+        validators: note.validators.iter().map(duties).collect(),
+    }
+}
+
+/// Leaves out a validator whose outcome only a later release knows.
+pub fn epoch_from_wire(wire: &v1::EpochReport) -> Result<EpochNote, ConversionError> {
+    let &v1::EpochReport { epoch, genesis_seconds, epoch_ms, slots_per_epoch, has_proposals, .. } = wire;
+    let mut validators = Vec::new();
+    for duties in &wire.validators {
+        let Some(attestation) = from_wire(&OUTCOMES, duties.attestation) else { continue };
+        let made = duties.proposed_slots.iter().map(|&slot| Proposal { slot, is_made: true });
+        let missed = duties.missed_slots.iter().map(|&slot| Proposal { slot, is_made: false });
+        let proposals = made.chain(missed).collect();
+        validators.push(ValidatorDuties { key: key_id(&duties.key_id)?, attestation, proposals });
+    }
+    let clock = EpochClock { genesis_seconds, epoch_ms, slots_per_epoch };
+    Ok(EpochNote { clock, epoch, has_proposals, validators })
 }
 
 pub fn watched_node_from_wire(signer: &str, wire: &v1::WatchedNode) -> WatchedNode {

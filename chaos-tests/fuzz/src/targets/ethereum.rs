@@ -14,7 +14,8 @@ pub(super) const BEACON_NODE: Target =
 pub(super) const KEY_MANAGER: Target =
     Target { name: "key-manager", seeds: requests, run: read_request, mutations: 2_000 };
 
-const ROUTES: &[&str] = &["genesis", "head/validators", "liveness", "syncing", "rewards", "spec"];
+const ROUTES: &[&str] =
+    &["genesis", "head/validators", "liveness", "syncing", "rewards", "spec", "proposer", "headers"];
 const KEY: [u8; 48] = [0xab; 48];
 
 fn network() -> Network {
@@ -23,13 +24,18 @@ fn network() -> Network {
 
 fn answers() -> Vec<Vec<u8>> {
     let root = format!("0x{}", hex::encode(network().genesis_validators_root().0));
+    let key = format!("0x{}", hex::encode(KEY));
+    let validator =
+        json!({"pubkey": key, "slashed": false, "activation_epoch": "0", "exit_epoch": "4000000000"});
     let data = [
         json!({"genesis_time": "1606824023", "genesis_validators_root": root}),
-        json!([{"index": "3", "validator": {"pubkey": format!("0x{}", hex::encode(KEY))}}]),
+        json!([{"index": "3", "validator": validator}]),
         json!([{"index": "3", "is_live": false}]),
         json!({"head_slot": "4000000000", "is_syncing": false}),
-        json!({"total_rewards": [{"validator_index": "3", "target": "900"}]}),
+        json!({"total_rewards": [{"validator_index": "3", "source": "-1", "target": "900"}]}),
         json!({"GLOAS_FORK_EPOCH": "500000"}),
+        (1..32).map(|slot| json!({"slot": slot.to_string(), "validator_index": "3"})).collect(),
+        json!({"canonical": true, "header": {"message": {"proposer_index": "3"}}}),
     ];
     vec![lines(&data.map(|data| json!({ "data": data })))]
 }

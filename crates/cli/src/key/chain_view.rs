@@ -1,6 +1,6 @@
 //! What the witnesses of a key see, as commands show it. Programs rely on the JSON names.
 
-use interlock_health::rough_time;
+use interlock_health::{Standing, rough_time};
 use interlock_proto::v1;
 use serde::Serialize;
 
@@ -53,17 +53,27 @@ impl ChainView {
         [("on chain", self.text())].into_iter().chain(jail).chain(nodes).collect()
     }
 
+    /// An Ethereum validator has only a standing.
+    fn validator_text(&self) -> Option<String> {
+        let standings =
+            [Standing::Pending, Standing::Active, Standing::Exiting, Standing::Exited, Standing::Slashed];
+        let standing = standings.into_iter().find(|it| Some(it.label()) == self.standing.as_deref())?;
+        Some(format!("validator {}", standing.label()))
+    }
+
     /// `None`: no block was seen with the key in the validator set.
     pub(crate) fn short_text(&self) -> Option<String> {
         let all: u64 =
             [self.signed, self.missed, self.not_included, self.foreign].map(u64::from).iter().sum();
-        (all > 0).then(|| format!("in {} of {all} blocks", self.signed))
+        (all > 0).then(|| format!("in {} of {all} blocks", self.signed)).or_else(|| self.validator_text())
     }
 
     fn text(&self) -> String {
         let Self { signed, missed, not_included, foreign, .. } = self;
         let standing = self.standing.as_deref().unwrap_or("unknown standing").replace('_', " ");
-        let Some(height) = self.newest_height else { return format!("{standing}; no block seen") };
+        let Some(height) = self.newest_height else {
+            return self.validator_text().unwrap_or_else(|| format!("{standing}; no block seen"));
+        };
         format!(
             "{standing}; up to height {height}: {signed} signed, {missed} missed, {not_included} not included, {foreign} foreign"
         )

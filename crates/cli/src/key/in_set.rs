@@ -11,6 +11,13 @@ use interlock_proto::{EXPORT_OF_KEY, v1};
 
 /// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
 pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {
+    // The export of a whole network names no key, so a move cannot be told from a mistake.
+    if matches!(standing(key), Some("active" | "exiting")) {
+        output::note(&format!(
+            "warning: the validator of {} still has duties. A retired key never signs here again",
+            key.name
+        ));
+    }
     if standing(key) != Some("in_set") {
         return Ok(());
     }

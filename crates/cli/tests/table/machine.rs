@@ -21,7 +21,7 @@ pub(crate) struct Machine {
     /// `None`: the machine is down.
     pub(crate) client: Option<Client>,
     /// Where signer and client meet.
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     cosigner: SocketAddr,
 }
 

@@ -1,9 +1,9 @@
 //! Turns log entries into events, and keeps what must survive an election.
 
-use super::quota::{Quota, REFUSALS, ROUTINE};
+use super::quota::{Quota, RACES, REFUSALS, ROUTINE};
 use super::{
-    Act, AlarmRecord, ChainRecord, Event, Fact, HOUR_MS, Note, Outline, Page, RULES_WITH_ACCOUNTS, Stamp,
-    UsedCertificate,
+    Act, AlarmRecord, ChainRecord, DAY_MS, EpochClock, EpochNote, Event, Fact, HOUR_MS, Note, Outline, Page,
+    RULES_WITH_ACCOUNTS, Sheet, Stamp, UsedCertificate, ValidatorAccount, is_race,
 };
 use crate::witness::Standing;
 use crate::{Action, AuditChain, Book, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict};
@@ -18,6 +18,8 @@ use minicbor::{Decode, Encode};
 const SIGNING_MAX: usize = 1_000;
 /// Enough to tell a daily job from single backups.
 const BACKUPS_KEPT: usize = 8;
+/// Most sheets of one event. So no page is much larger than the others.
+const SHEETS_MAX: usize = 500;
 
 /// The key of an event, its time, and its fact.
 type Draft = (Option<KeyId>, u64, Fact);
@@ -48,6 +50,11 @@ pub struct TrailHead {
     /// The reason of a restore that has no event yet.
     #[n(8)]
     restore: Option<Reason>,
+    #[cbor(n(9), skip_if = "BTreeMap::is_empty")]
+    pub validators: BTreeMap<KeyId, ValidatorAccount>,
+    /// A flood of races must hide no double sign of another key.
+    #[n(10)]
+    races: Option<Quota>,
 }
 
 /// What one log entry has added to the trail.
@@ -121,6 +128,7 @@ impl TrailHead {
         if unix_ms / HOUR_MS != since_ms / HOUR_MS {
             drafts = self.counts();
             self.quotas.clear();
+            self.races = None;
             self.signing.clear();
             let sums = self.chains.iter_mut().map(|(key, chain)| (*key, chain.end_hour()));
             drafts.extend(
@@ -128,6 +136,11 @@ impl TrailHead {
                     .map(|(key, runs)| (Some(key), since_ms, Fact::Blocks(runs))),
             );
             self.chains.retain(|key, chain| !chain.recent.is_empty() || book.key(*key).is_some());
+        }
+        if unix_ms / DAY_MS != since_ms / DAY_MS {
+            let sheets = self.validators.values_mut().filter_map(|it| Some((it.clock, it.sheet.take()?)));
+            drafts.extend(of_sheets(sheets, since_ms));
+            self.validators.retain(|key, _| book.key(*key).is_some());
         }
 
         let outline = &mut self.outline;
@@ -145,7 +158,9 @@ impl TrailHead {
         let is_unseen = |key: &&KeyId| self.chains.get(*key).is_none_or(|chain| chain.recent.is_empty());
         let unseen = self.signing.iter().filter(is_unseen);
         let unseen = unseen.map(|key| (Some(*key), self.outline.unix_ms, Fact::Blocks(Vec::new())));
-        self.quotas.iter().flat_map(|(rule, quota)| quota.repeats(*rule)).chain(unseen).collect()
+        let races = self.races.iter().flat_map(|quota| quota.repeats(Rule::NoConflict, true));
+        let repeats = self.quotas.iter().flat_map(|(rule, quota)| quota.repeats(*rule, false));
+        repeats.chain(races).chain(unseen).collect()
     }
 
     fn take_command(&mut self, book: &Book, command: &Command, verdict: &Verdict) -> Option<Draft> {
@@ -171,8 +186,13 @@ impl TrailHead {
         let key = Some(command.key).filter(|key| *key != KeyId::of_cluster(book.cluster()));
         let unix_ms = self.outline.unix_ms;
 
-        let is_listed = limit
-            .is_none_or(|limit| self.quotas.entry(verdict.rule()).or_default().admit(key, limit, unix_ms));
+        let is_listed = match limit {
+            None => true,
+            Some(_) if book.rules() >= RULES_WITH_ACCOUNTS && is_race(command, verdict) => {
+                self.races.get_or_insert_default().admit(None, RACES, unix_ms)
+            }
+            Some(limit) => self.quotas.entry(verdict.rule()).or_default().admit(key, limit, unix_ms),
+        };
         is_listed.then(|| (key, unix_ms, Fact::Command(Box::new(command.clone()), Box::new(verdict.clone()))))
     }
 
@@ -192,6 +212,7 @@ impl TrailHead {
                 let full = blocks.iter().filter_map(|block| chain.fill_gap(*block));
                 return full.map(|runs| (Some(*key), unix_ms, Fact::Blocks(runs))).collect();
             }
+            Note::Epoch(note) => return self.take_epoch(note),
             Note::Act(act, detail) => {
                 if *act == Act::Backup {
                     self.backups_ms.retain(|ms| ms / HOUR_MS < unix_ms / HOUR_MS);
@@ -206,10 +227,11 @@ impl TrailHead {
             ),
             Note::Standing(key, standing) => {
                 let before = self.chains.entry(*key).or_default().standing.replace(*standing);
-                (
-                    Some(*key),
-                    (before.unwrap_or(Standing::InSet) != *standing).then_some(Fact::Standing(*standing)),
-                )
+                let is_news = match before {
+                    Some(before) => before != *standing,
+                    None => !matches!(standing, Standing::InSet | Standing::Active),
+                };
+                (Some(*key), is_news.then_some(Fact::Standing(*standing)))
             }
             Note::Alarm(alarm) => (book.key(alarm.id.0).map(|_| alarm.id.0), self.take_alarm(alarm)),
             Note::Certificate(owner, used) => {
@@ -219,6 +241,14 @@ impl TrailHead {
             }
         };
         fact.map(|fact| (key, unix_ms, fact)).into_iter().collect()
+    }
+
+    fn take_epoch(&mut self, note: &EpochNote) -> Vec<Draft> {
+        let closed = note.validators.iter().filter_map(|duties| {
+            let account = self.validators.entry(duties.key);
+            account.or_insert_with(|| ValidatorAccount::new(note.clock)).add(note, duties)
+        });
+        of_sheets(closed, self.outline.unix_ms)
     }
 
     fn take_alarm(&mut self, alarm: &AlarmRecord) -> Option<Fact> {
@@ -245,16 +275,31 @@ impl TrailHead {
         let sums = sums
             .filter(|(_, runs)| !runs.is_empty())
             .map(|(key, runs)| (Some(key), self.outline.unix_ms, Fact::Blocks(runs)));
+        let sheets = self.validators.values().filter_map(|it| Some((it.clock, it.sheet.clone()?)));
         let at = |item| LogPosition { log_index: self.outline.log_indexes.end, item };
         let pending = self
             .counts()
             .into_iter()
             .chain(sums)
+            .chain(of_sheets(sheets, self.outline.unix_ms))
             .zip(0..)
             .map(|(draft, item)| Event { newest_record, ..event(book, at(item), draft) })
             .collect();
         TrailView { outline: self.outline.clone(), pending }
     }
+}
+
+fn of_sheets(sheets: impl Iterator<Item = (EpochClock, Sheet)>, unix_ms: u64) -> Vec<Draft> {
+    let mut by_clock: BTreeMap<EpochClock, Vec<Sheet>> = BTreeMap::new();
+    sheets.for_each(|(clock, sheet)| by_clock.entry(clock).or_default().push(sheet));
+
+    let mut drafts = Vec::new();
+    for (clock, sheets) in by_clock {
+        drafts.extend(
+            sheets.chunks(SHEETS_MAX).map(|some| (None, unix_ms, Fact::Epochs(clock, some.to_vec()))),
+        );
+    }
+    drafts
 }
 
 fn event(book: &Book, at: LogPosition, (key, unix_ms, fact): Draft) -> Event {

@@ -5,24 +5,29 @@
 
 mod account;
 mod blocks;
+mod epochs;
 mod head;
 mod pages;
 mod quota;
 
 pub use account::Account;
 pub use blocks::ChainRecord;
+pub use epochs::{
+    EpochClock, EpochNote, ExceptionKind, KeyPrefix, Proposal, Sheet, ValidatorAccount, ValidatorDuties,
+};
 pub use head::{Recorded, TrailHead, TrailView};
 pub use pages::{Link, Outline, Page, PageLabel};
 
 use crate::witness::{Block, Run, Standing};
-use crate::{AuditChain, Command, KeyId, KeyName, LogPosition, Reason, Rule, Verdict};
+use crate::{Action, AuditChain, Command, Epoch, Intent, KeyId, KeyName, LogPosition, Reason, Rule, Verdict};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use minicbor::{Decode, Encode};
 
-/// Each key has an [`Account`]. Every node can read [`Note::GapBlocks`] and [`crate::witness::Outcome::Unexplained`].
+/// Each key has an [`Account`] or a [`ValidatorAccount`]. Every node can read [`Note::GapBlocks`], [`Note::Epoch`],
+/// [`crate::witness::Outcome::Unexplained`], and the standings of Ethereum.
 pub const RULES_WITH_ACCOUNTS: u32 = 9;
 
 pub const HOUR_MS: u64 = 3_600_000;
@@ -61,6 +66,8 @@ pub enum Note {
     /// Blocks for the gaps of the key's [`Account`]. Others are ignored.
     #[n(6)]
     GapBlocks(#[n(0)] KeyId, #[n(1)] Vec<Block>),
+    #[n(7)]
+    Epoch(#[n(0)] EpochNote),
 }
 
 /// The times are in seconds since 1970.
@@ -165,6 +172,9 @@ pub enum Fact {
         count: u64,
         #[n(2)]
         since_ms: u64,
+        /// See [`is_race`].
+        #[cbor(n(3), skip_if = "crate::command::is_false")]
+        are_races: bool,
     },
     #[n(2)]
     Act(#[n(0)] Act, #[n(1)] Reason),
@@ -184,6 +194,16 @@ pub enum Fact {
         #[n(1)]
         reason: Reason,
     },
+    /// The duties of many Ethereum validators. The event has no key.
+    #[n(7)]
+    Epochs(#[n(0)] EpochClock, #[n(1)] Vec<Sheet>),
+}
+
+/// Whether an Ethereum key that several stacks share was refused because another stack was first. That is normal.
+pub fn is_race(command: &Command, verdict: &Verdict) -> bool {
+    let is_shared =
+        matches!(command.action, Action::Approve { intent: Intent::Ethereum(_), epoch: Epoch::NONE, .. });
+    is_shared && verdict.rule() == Rule::NoConflict
 }
 
 impl Event {
@@ -195,6 +215,11 @@ impl Event {
                 let hour = self.unix_ms - self.unix_ms % HOUR_MS;
                 runs.iter()
                     .fold((hour, hour), |(from, to), run| (from.min(run.first_ms()), to.max(run.last_ms())))
+            }
+            Fact::Epochs(clock, sheets) => {
+                sheets.iter().map(Sheet::epochs).fold((u64::MAX, 0), |(from, to), epochs| {
+                    (from.min(clock.start_ms(epochs.start)), to.max(clock.start_ms(epochs.end)))
+                })
             }
             Fact::Command(..) | Fact::Act(..) | Fact::Standing(_) | Fact::Alarm(_) => {
                 (self.unix_ms, self.unix_ms)

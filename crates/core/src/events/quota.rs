@@ -16,6 +16,8 @@ pub(super) struct Limit {
 }
 
 pub(super) const REFUSALS: Limit = Limit { of_key: 20, of_all: 100 };
+/// Two stacks race for each block. Their quota has no counts of single keys.
+pub(super) const RACES: Limit = Limit { of_key: 0, of_all: 10 };
 /// Automatic failovers, and the reports of signers.
 pub(super) const ROUTINE: Limit = Limit { of_key: 100, of_all: 2_000 };
 
@@ -56,10 +58,14 @@ impl Quota {
     }
 
     /// Each count, with its key and its last time.
-    pub(super) fn repeats(&self, rule: Rule) -> impl Iterator<Item = (Option<KeyId>, u64, Fact)> {
+    pub(super) fn repeats(
+        &self,
+        rule: Rule,
+        are_races: bool,
+    ) -> impl Iterator<Item = (Option<KeyId>, u64, Fact)> {
         self.keys.iter().filter_map(move |(key, count)| {
             let (since_ms, last_ms) = count.span_ms?;
-            Some((*key, last_ms, Fact::Repeats { rule, count: count.unlisted, since_ms }))
+            Some((*key, last_ms, Fact::Repeats { rule, count: count.unlisted, since_ms, are_races }))
         })
     }
 }

@@ -9,6 +9,7 @@ mod claims;
 mod cluster;
 mod conflict;
 mod encoding;
+mod epochs;
 mod ethereum;
 mod events;
 mod filepv;

@@ -41,6 +41,7 @@ fn certificates_tokens_and_forks() {
             fork_seconds,
             witness_error: None,
             signs_any_exit: false,
+            unreadable: None,
         }))
     };
     assert_eq!(

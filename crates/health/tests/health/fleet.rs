@@ -118,6 +118,7 @@ impl Validator {
                 is_in_maintenance: false,
                 is_announced: faults.contains(&Fault::SignerAnnounced(self.signers[at])),
                 disk_failed: false,
+                client_asks: None,
                 report: None,
                 release: None,
             }

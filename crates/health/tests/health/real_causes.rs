@@ -55,6 +55,7 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         AnyExit | ForkUnprepared | ForkEpochDiffers | BeaconsBlind | NoSigner => {
             (SIGNERS, "the_beacon_nodes_of_a_signer_disagree_and_fail")
         }
+        SignerCannotRead | Slashed => (SIGNERS, "a_client_of_another_fork_asks_and_a_validator_is_slashed"),
 
         LosingBlocks | MissingBlocks | NotVoting | JailNear | JumpAhead | Jailed => {
             (WITNESS, "a_validator_misses_ever_more_blocks_and_is_jailed")

@@ -238,6 +238,7 @@ impl World {
             .map(|number| SignerFacts {
                 is_in_maintenance: false,
                 is_announced: false,
+                client_asks: None,
                 name: &names[number],
                 link: self.link(number),
                 is_ready: self.link(number) == OPEN || self.fault == Some(Fault::NoBakerAsks),

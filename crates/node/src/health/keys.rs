@@ -2,7 +2,7 @@
 
 use super::Monitor;
 use super::alarms::merge;
-use super::witnessed::chain_facts;
+use super::witnessed::{chain_facts, validator_facts};
 use crate::failover::{View, is_running};
 use crate::sessions::{Session, of_signer};
 use crate::wall_clock::unix_ms;
@@ -124,7 +124,10 @@ impl<'a> KeyLook<'a> {
                     }
                     let witnessed = witnesses.get(&key).filter(|_| self.viewpoint == Viewpoint::Leader);
                     let logged = applied.state.trail().and_then(|trail| trail.chains.get(&key));
-                    let chain = chain_facts(record, witnessed, logged, now);
+                    let mut chain = chain_facts(record, witnessed, logged, now);
+                    if record.chain.protocol() == Protocol::Ethereum {
+                        chain = validator_facts(applied.state.trail(), key, chain);
+                    }
                     let duplicate =
                         applied.state.book().under_other_protocol(&record.chain, &record.public_key);
                     let facts =
@@ -236,6 +239,7 @@ fn signer<'a>(
         is_in_maintenance: view.in_maintenance.contains(name),
         release: session.and_then(Session::release),
         disk_failed: session.is_some_and(|session| session.report.disk_failed),
+        client_asks: session.and_then(|session| session.report.client_asks),
         report: session.and_then(|session| session.report.keys.get(&key)),
     }
 }

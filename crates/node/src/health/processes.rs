@@ -61,6 +61,7 @@ fn of_process(
         fork_seconds: session.report.fork.at_unix_seconds.map(|at| at.saturating_sub(now)),
         witness_error: session.report.witness_error.clone(),
         signs_any_exit: session.report.signs_any_exit,
+        unreadable: session.report.unreadable.clone(),
         token_lifetime_seconds: session.token_lifetime_seconds,
         token_seconds: session.token_expires_at.map(|at| at.saturating_sub(now)),
     };

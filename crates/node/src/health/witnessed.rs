@@ -2,7 +2,7 @@
 
 use crate::wall_clock::unix_ms;
 use interlock_core::cometbft::{Position, Step, Timestamp};
-use interlock_core::events::ChainRecord;
+use interlock_core::events::{ChainRecord, TrailHead};
 use interlock_core::witness::{Approvals, Block, Judgement, Outcome, Sighting};
 use interlock_core::{KeyId, KeyRecord, SignerId};
 use interlock_health::uptime::Losses;
@@ -245,7 +245,19 @@ pub(super) fn chain_facts(
             .max_by_key(|view| view.height)
             .and_then(|view| view.downtime),
         nodes: views().flat_map(|view| view.nodes.clone()).collect(),
+        missed_epochs: 0..0,
     })
+}
+
+/// Adds what the log has about an Ethereum validator. Its standing changes seldom, so the last known one counts.
+pub(super) fn validator_facts(
+    trail: Option<&TrailHead>,
+    key: KeyId,
+    chain: Option<ChainFacts>,
+) -> Option<ChainFacts> {
+    let Some(standing) = trail.and_then(|trail| trail.chains.get(&key)?.standing) else { return chain };
+    let missed_epochs = trail?.validators.get(&key).map_or(0..0, |account| account.missed_epochs());
+    Some(ChainFacts { standing: Some(standing), missed_epochs, ..chain.unwrap_or_default() })
 }
 
 /// A clock that is ahead only makes votes unknown. One that is behind leaves the judgement to the signing history.

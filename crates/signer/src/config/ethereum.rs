@@ -83,6 +83,8 @@ pub struct BeaconWitnessConfig {
     pub on_foreign: OnForeign,
     /// A key that was added, unfrozen or restored begins when it was not live for this many epochs.
     pub wait_epochs: u64,
+    /// Whether the duties are read for reports. `None`: they are.
+    pub uptime: Option<bool>,
 }
 
 impl BeaconWitnessConfig {

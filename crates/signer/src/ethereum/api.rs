@@ -1,5 +1,6 @@
 //! The answers of a running signer to validator clients and key managers.
 
+use super::client::ClientWatch;
 use super::keys::{Keys, LoadedKey};
 use super::manager::Manager;
 use super::web3signer::answer::{self, Check};
@@ -14,7 +15,7 @@ use interlock_client::Refusal;
 use interlock_core::{Intent, KeyId, Position, Rule};
 use interlock_disk::Disk;
 use interlock_gate::Key;
-use interlock_health::{Found, KeyCounts, SignerProbeFacts, web3signer_probe};
+use interlock_health::{Found, KeyCounts, RefusalCause, SignerProbeFacts, web3signer_probe};
 use interlock_messages::ethereum::{
     Network, REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
 };
@@ -30,11 +31,12 @@ use tokio::time::Instant;
 
 /// Types that need no approval, but cannot be taken back. They are not urgent, so they wait for the state of their key.
 const FINAL_TYPES: [&str; 2] = ["VOLUNTARY_EXIT", "DEPOSIT"];
-/// Types that are not duties, and so do not make a validator live.
-const NEVER_LIVE: [&str; 3] = ["VOLUNTARY_EXIT", "DEPOSIT", "VALIDATOR_REGISTRATION"];
-/// Types that each loaded key signs, whatever its state. Lodestar drops the duties of all its keys if one proof is
-/// refused. A proof cannot cause slashing, and reaches the network only inside another message of the same key.
-const SELECTION_PROOFS: [&str; 2] = ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF"];
+/// Types that each loaded key signs, whatever its state. Clients ask for them in batches, and after one refusal they
+/// drop the work of the other keys too. None of them can cause slashing, or makes a validator live.
+const BATCHED_TYPES: [&str; 3] =
+    ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF", "VALIDATOR_REGISTRATION"];
+/// A wait begins and ends within an epoch, so it refuses this many more attestations than it has epochs.
+const WAIT_MARGIN: u64 = 2;
 
 /// What Web3Signer counts besides signatures.
 #[derive(Debug, Default)]
@@ -50,6 +52,7 @@ pub(crate) struct Api {
     pub(crate) keys: Arc<Keys>,
     pub(crate) counts: Counts,
     pub(super) witness: Option<Arc<Witness>>,
+    pub(super) client: Arc<ClientWatch>,
     /// The network, with the epoch of the fork that counts now.
     network: watch::Receiver<Network>,
     /// `None`: key managers may not change keys.
@@ -119,7 +122,17 @@ impl Api {
 
         let folder = config.key_configurations.clone().filter(|_| config.key_manager);
         let manager = folder.map(|folder| Arc::new(Manager::new(Arc::clone(&keys), disk, folder)));
-        Ok(Self { keys, counts: Counts::default(), witness, network, manager, signature_log, exit_clients })
+        let client = Arc::new(ClientWatch::new(&keys.shared_signer.network));
+        Ok(Self {
+            keys,
+            counts: Counts::default(),
+            witness,
+            client,
+            network,
+            manager,
+            signature_log,
+            exit_clients,
+        })
     }
 
     /// Logs each request for a voluntary exit, because it cannot be taken back. Returns whether it is refused.
@@ -138,6 +151,9 @@ impl Api {
         let since = Instant::now();
         let signer = &self.keys.shared_signer;
         let parsed = SignRequest::parse(&http_request.body, &self.network.borrow());
+        if self.key(identifier).is_some() {
+            self.client.add(&http_request.body, &parsed);
+        }
         let request = match parsed {
             Ok(request) => request,
             Err(error) => {
@@ -179,7 +195,7 @@ impl Api {
                 counted.add_one();
                 signed
             }
-            SignRequest::Unslashable(message) if SELECTION_PROOFS.contains(&message.type_name()) => {
+            SignRequest::Unslashable(message) if BATCHED_TYPES.contains(&message.type_name()) => {
                 signer.sign_unslashable(&key.shared, message).await
             }
             SignRequest::Unslashable(_) if let Some(refused) = waits => Err(refused),
@@ -204,11 +220,14 @@ impl Api {
 
     /// A waiting key signs no message that can make its validator live. Otherwise the wait would never end.
     async fn wait_refusal(&self, identifier: &str, request: &SignRequest) -> Option<Refused> {
-        let is_free = is_one_of(request, &NEVER_LIVE) || is_one_of(request, &SELECTION_PROOFS);
+        let is_free = is_one_of(request, &FINAL_TYPES) || is_one_of(request, &BATCHED_TYPES);
         let witness = self.witness.as_ref().filter(|_| !is_free)?;
         let key = self.key(identifier)?.shared.key.id();
         // The refusal of a stopped key must name its state.
-        if self.keys.standing.is_active(key) { witness.check_wait(key).await.err() } else { None }
+        if !self.keys.standing.is_active(key) {
+            return None;
+        }
+        witness.check_wait(key, matches!(request, SignRequest::Unslashable(_))).await.err()
     }
 
     fn key(&self, identifier: &str) -> Option<Arc<LoadedKey>> {
@@ -241,10 +260,19 @@ impl Api {
         match signed.as_ref().map_err(|refused| (refused.is_late(), refused)) {
             Ok(_) => reporter.forget_refusals(key),
             Err((Some(is_late), refused)) => {
-                reporter.add_refusal(key, Some(asked), is_late, refused.cause(), &refused.to_string())
+                let is_harmless = is_late || self.is_planned_wait(key, refused);
+                reporter.add_refusal(key, Some(asked), is_harmless, refused.cause(), &refused.to_string())
             }
             Err((None, _)) => {}
         }
+    }
+
+    fn is_planned_wait(&self, key: KeyId, refused: &Refused) -> bool {
+        let report = self.keys.standing.reporter.sender();
+        let refusals = report.borrow().keys.get(&key).and_then(|it| Some(it.refusals.as_ref()?.count));
+        let planned = self.witness.as_ref().map_or(0, |witness| witness.wait_epochs() + WAIT_MARGIN);
+        refused.cause() == RefusalCause::Rule(Rule::Witnessed.number())
+            && u64::from(refusals.unwrap_or(0)) < planned
     }
 
     pub(crate) fn probe(&self) -> [interlock_health::Check; 4] {

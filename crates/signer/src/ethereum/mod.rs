@@ -4,6 +4,7 @@
 
 mod absent;
 mod api;
+mod client;
 mod enroll;
 mod fork;
 pub(crate) mod guarded;
@@ -200,6 +201,7 @@ impl EthereumSigner {
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), ethereum.allowed_origins.clone());
         let server = Server { https, hosts, origins, idle: Duration::from_secs(ethereum.idle_timeout_s) };
         let server = JoinSet::from_iter([server.run(listener, Arc::clone(&api), process.stop.subscribe())]);
+        process.background.spawn(Arc::clone(&api.client).report(keys.standing.reporter.clone()));
         process.serve_page(config, SharedKeys { api, hosts: Hosts::new(&ethereum.metrics_hosts) });
         process.background.spawn(Arc::clone(&keys).keep_looking_for_absent());
         process.background.spawn(Arc::clone(&keys).finish_start());

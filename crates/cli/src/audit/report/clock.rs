@@ -30,7 +30,7 @@ impl ClockCheck {
         }
 
         let near = period.from_ms.saturating_sub(TOLERANCE_MS)..period.to_ms.saturating_add(TOLERANCE_MS);
-        let has_own_times = matches!(event.fact, Fact::Blocks(_) | Fact::Restored { .. });
+        let has_own_times = matches!(event.fact, Fact::Blocks(_) | Fact::Epochs(..) | Fact::Restored { .. });
         if self.has_begun
             && !has_own_times
             && !near.contains(&event.unix_ms)

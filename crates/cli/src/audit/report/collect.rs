@@ -9,10 +9,14 @@ use super::entry::{Change, Entry, Move};
 use super::outage::Cause;
 use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
+use super::validators::{Identity, ValidatorSet, Validators};
 use crate::key::view::AtView;
 use interlock_core::book::RULES_WITH_EVENTS;
-use interlock_core::events::{Event, Fact, Link};
-use interlock_core::{Action, AuditChain, Command, KeyId, LogPosition, Position, Rule, Verdict};
+use interlock_core::events::{AlarmRecord, EpochClock, Event, Fact, KeyPrefix, Link, Sheet};
+use interlock_core::{
+    Action, AuditChain, Command, KeyId, LogPosition, Position, Protocol, Rule, StateName, Verdict,
+};
+use interlock_health::{Kind, Source, Subject};
 use interlock_node::{ChainReport, StoredRecord, audit_record_to_wire, describe_event};
 use interlock_proto::v1;
 use serde::Serialize;
@@ -86,6 +90,9 @@ pub(super) struct Collected {
     pub(super) matched: BTreeSet<KeyChoice>,
     pub(super) refusals: Vec<RefusalCount>,
     pub(super) uptime: Vec<Uptime>,
+    pub(super) ethereum: Vec<ValidatorSet>,
+    /// Requests of Ethereum stacks that were refused because another stack was first.
+    pub(super) races: u64,
     /// `None`: the period has no record.
     #[serde(skip)]
     pub(super) chain: Option<ChainReport>,
@@ -116,6 +123,7 @@ pub(super) struct Collector {
     double_signs: BTreeMap<(Option<KeyId>, Position), Placed<DoubleSign>>,
     refusals: BTreeMap<Rule, u64>,
     uptimes: Uptimes,
+    validators: Validators,
     chain: PeriodChain,
     /// Place and time of the oldest record, and whether the cluster began with it.
     oldest: Option<(LogPosition, Option<u64>, bool)>,
@@ -150,17 +158,54 @@ impl Collector {
     pub(super) fn add_key(&mut self, key: &v1::Key) {
         let Ok(id) = interlock_proto::key_id(&key.key_id) else { return };
         self.names.insert(id, key.name.clone());
-        if self.is_chosen(Some(id)) {
+        let is_chosen = self.is_chosen(Some(id));
+        if key.protocol == Protocol::Ethereum.name() {
+            let identity = Identity {
+                key: id,
+                chain_id: &key.chain_id,
+                public_key: &key.public_key,
+                signers: key.signers.clone(),
+                is_retired: key.state == StateName::Retired.as_str(),
+            };
+            self.validators.identify(identity, is_chosen);
+        } else if is_chosen {
             self.uptimes.identify(id, key.chain_id.clone(), &key.public_key);
         }
     }
 
     /// Takes any command, also from outside the period.
-    pub(super) fn identify(&mut self, command: &Command) {
+    pub(super) fn identify(&mut self, command: &Command, verdict: &Verdict, ms: Option<u64>) {
+        let key = command.key;
         if let Action::AddKey(add) = &command.action {
-            self.names.entry(command.key).or_insert_with(|| add.name.to_string());
-            self.uptimes.identify(command.key, add.chain.name().into_owned(), add.public_key.as_bytes());
+            self.names.entry(key).or_insert_with(|| add.name.to_string());
+            let (chain_id, public_key) = (add.chain.name(), add.public_key.as_bytes());
+            if add.chain.protocol() != Protocol::Ethereum {
+                self.uptimes.identify(key, chain_id.into_owned(), public_key);
+            } else if !verdict.is_denied() {
+                let signers = add.signers.iter().map(ToString::to_string).collect();
+                let identity = Identity { key, chain_id: &chain_id, public_key, signers, is_retired: false };
+                let is_chosen = self.is_chosen(Some(key));
+                self.validators.identify(identity, is_chosen);
+            }
         }
+
+        match (&command.action, verdict, ms) {
+            (Action::AddKey(_), Verdict::Changed { .. }, Some(ms)) => self.validators.set_added(key, ms),
+            (Action::Retire { .. } | Action::Remove { .. }, Verdict::Changed { .. }, Some(ms)) => {
+                self.validators.set_ended(key, ms);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the event has the duties of a validator that nothing has named yet.
+    pub(super) fn lacks_names_for(&self, event: &Event) -> bool {
+        matches!(&event.fact, Fact::Epochs(_, sheets) if sheets.iter().any(|it| !self.validators.knows(it.key)))
+    }
+
+    /// See [`Validators::has_unrecorded`].
+    pub(super) fn needs_later_commands(&self) -> bool {
+        self.validators.has_unrecorded()
     }
 
     pub(super) fn lacks_identity(&self) -> bool {
@@ -198,7 +243,7 @@ impl Collector {
         self.oldest.get_or_insert((record.at, record.applied_at_ms, begins_cluster));
         self.newest_ms = record.applied_at_ms.or(self.newest_ms);
         self.reaches_events |= record.verdict == Verdict::RulesRaised { rules: RULES_WITH_EVENTS };
-        self.identify(&record.command);
+        self.identify(&record.command, &record.verdict, record.applied_at_ms);
         // A record without a time gets the time of the record before it. If there is none, the record is listed,
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
@@ -224,8 +269,11 @@ impl Collector {
             self.found.last_event = link.or(self.found.last_event);
             self.found.newest = event.newest_record.or(self.found.newest);
         }
-        if let Fact::Command(command, _) = &event.fact {
-            self.identify(command);
+        match &event.fact {
+            Fact::Command(command, verdict) => self.identify(command, verdict, Some(event.unix_ms)),
+            Fact::Epochs(clock, sheets) => self.add_sheets(*clock, sheets),
+            Fact::Alarm(alarm) => self.add_signer_alarm(alarm, event.unix_ms),
+            _ => {}
         }
         if let (Some(key), Some(name)) = (event.key, &event.key_name) {
             self.names.insert(key, name.to_string());
@@ -242,6 +290,32 @@ impl Collector {
             && self.is_chosen(event.key)
         {
             self.uptimes.add_runs(self.period, key, runs);
+        }
+    }
+
+    fn add_sheets(&mut self, clock: EpochClock, sheets: &[Sheet]) {
+        let (only, matched) = (&self.only, &mut self.found.matched);
+        self.validators.add_sheets(self.period, clock, sheets, |prefix| {
+            let choice =
+                only.iter().find(|it| matches!(it, KeyChoice::Id(id) if KeyPrefix::from(*id) == prefix));
+            matched.extend(choice.cloned());
+            only.is_empty() || choice.is_some()
+        });
+    }
+
+    /// The text of such an alarm can name the key of another customer, so it is replaced.
+    fn add_signer_alarm(&mut self, alarm: &AlarmRecord, ms: u64) {
+        let Subject::Signer(name) = Subject::parse(&alarm.subject, alarm.id.0) else { return };
+        let text = match Kind::from_label(&alarm.id.1) {
+            Some(kind) if kind.source() == Source::Link => "was not connected",
+            Some(Kind::SignerUnfit) => "could not sign",
+            Some(Kind::SignerCannotRead) => "could not read the requests of its validator client",
+            Some(Kind::SignerWithoutNode) => "got no requests from its validator client",
+            _ => return,
+        };
+        let cause = Cause::of(&Entry::Alarm(format!("signer {name} {text}")), ms);
+        if let Some(cause) = cause.filter(|_| alarm.is_open && self.validators.has_signer(name.as_str())) {
+            self.validators.add_cause(None, cause);
         }
     }
 
@@ -266,6 +340,7 @@ impl Collector {
             let [from, to] = [since_ms.max(self.period.from_ms), event.unix_ms].map(rfc3339);
             self.lacks(format!("the events from {from} to {to} were lost in a restore"));
             self.uptimes.restores.push(Cause::restore(event.span_ms()));
+            self.validators.add_cause(None, Cause::restore(event.span_ms()));
         }
         if !self.is_chosen(event.key) {
             return;
@@ -284,6 +359,10 @@ impl Collector {
     fn list(&mut self, entry: Entry, key: Option<KeyId>, at: LogPosition, ms: Option<u64>, text: String) {
         if let (Some(key), Some(ms)) = (key, ms) {
             self.uptimes.note(key, ms, &entry, text);
+            // A set has refusals at any time, so they explain nothing.
+            if let Some(cause) = Cause::of(&entry, ms).filter(|_| !matches!(entry, Entry::Refusal(_))) {
+                self.validators.add_cause(Some(key), cause);
+            }
         }
         let place = Place {
             log_index: at.log_index,
@@ -314,6 +393,7 @@ impl Collector {
                     self.found.unlisted += 1;
                 }
             }
+            Entry::Races(count) => self.found.races += count,
             Entry::Refusal(rule) => *self.refusals.entry(rule).or_default() += 1,
             Entry::Repeats(Rule::NoConflict, count) => {
                 self.found.double_sign_requests += count;
@@ -350,6 +430,7 @@ impl Collector {
         let mut found = self.found;
         let until_now = Period { to_ms: self.period.to_ms.min(now_ms), ..self.period };
         found.uptime = self.uptimes.finish(until_now, &self.names);
+        found.ethereum = self.validators.finish(until_now, &self.names);
         found.chain = self.chain.finish();
         if let Some(chain) = found.chain.as_ref().filter(|chain| chain.gap_count > 0) {
             let places: Vec<String> =

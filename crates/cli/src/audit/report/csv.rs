@@ -2,7 +2,7 @@
 //!
 //! Lines end with a line feed alone, because the filter of all output escapes a carriage return.
 
-use super::document::{Document, KeySummary, Line};
+use super::document::{Covers, Document, KeySummary, Line, ValidatorLine};
 use interlock_health::uptime::Counts;
 
 const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text\n";
@@ -13,12 +13,22 @@ pub(super) fn render(document: &Document) -> String {
         csv += &row("Warning", "", "", None, warning);
     }
     for key in &document.keys {
-        let KeySummary { result, chain_id, validator_address, .. } = key;
-        let text = format!(
-            "{result} ({} %), until {}, chain {chain_id}, validator address {validator_address}",
-            document.target, document.to
-        );
-        csv += &row("Uptime", &key.name, &document.from, Some(key.total), &text);
+        let KeySummary { result, chain_id, covers, .. } = key;
+        let text = format!("{result} ({} %), until {}, chain {chain_id}", document.target, document.to);
+        match covers {
+            Covers::Address(address) => {
+                let text = format!("{text}, validator address {address}");
+                csv += &row("Uptime", &key.name, &document.from, Some(key.total), &text);
+            }
+            Covers::Set { duties, validators } => {
+                let total = validators.iter().any(|it| it.attestations.is_some()).then_some(key.total);
+                csv += &row("Uptime", &key.name, &document.from, total, &format!("{text}. {duties}"));
+                for ValidatorLine { name, public_key, attestations, proposals } in validators {
+                    let text = format!("public key {public_key}, proposals: {proposals}");
+                    csv += &row("Validator", name, &document.from, *attestations, &text);
+                }
+            }
+        }
     }
     for key in &document.keys {
         csv.extend(key.days.iter().map(|(date, counts)| row("Day", &key.name, date, *counts, "")));

@@ -4,7 +4,9 @@ use super::collect::{Collected, Place, Placed};
 use super::entry::MoveCause;
 use super::outage::Outage;
 use super::period::{Period, rfc3339};
+use super::timeline::Span;
 use super::uptime::Uptime;
+use super::validators::{Attestations, Proposals, ValidatorSet, ValidatorUptime};
 use super::view::name_or_id;
 use interlock_core::events::DAY_MS;
 use interlock_health::uptime::Counts;
@@ -28,11 +30,26 @@ pub(super) struct Document {
 pub(super) struct KeySummary {
     pub(super) name: String,
     pub(super) chain_id: String,
-    pub(super) validator_address: String,
+    pub(super) covers: Covers,
     pub(super) result: TargetResult,
     pub(super) total: Counts,
     /// Each date of the period. `None`: no block was seen.
     pub(super) days: Vec<(String, Option<Counts>)>,
+}
+
+pub(super) enum Covers {
+    /// One CometBFT validator.
+    Address(String),
+    /// Ethereum validators.
+    Set { duties: String, validators: Vec<ValidatorLine> },
+}
+
+pub(super) struct ValidatorLine {
+    pub(super) name: String,
+    pub(super) public_key: String,
+    /// `None`: unknown.
+    pub(super) attestations: Option<Counts>,
+    pub(super) proposals: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
@@ -60,16 +77,32 @@ impl Document {
         let summary = |key: &Uptime| KeySummary {
             name: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
             chain_id: key.chain_id.as_deref().unwrap_or("unknown").to_owned(),
-            validator_address: key.validator_address.as_deref().unwrap_or("unknown").to_owned(),
-            result: if warning.is_some() { TargetResult::Unproven } else { judge(key, target) },
+            covers: Covers::Address(key.validator_address.as_deref().unwrap_or("unknown").to_owned()),
+            result: judge(
+                key.total,
+                target,
+                warning.is_some() || key.gaps.iter().any(|gap| gap.heights.is_none()),
+            ),
             total: key.total,
             days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),
         };
         let mut keys: Vec<_> = found.uptime.iter().map(summary).collect();
         keys.sort_by(|left, right| left.name.cmp(&right.name));
+        for set in &found.ethereum {
+            let total = set.attestations.unwrap_or_default().counts();
+            let validators = set.validators.iter().map(validator_line).collect();
+            keys.push(KeySummary {
+                name: set_name(set),
+                chain_id: set.chain_id.clone(),
+                covers: Covers::Set { duties: duties_text(set), validators },
+                result: judge(total, target, warning.is_some()),
+                total,
+                days: days.clone().map(|day| (date(day), set.days.get(&day).copied())).collect(),
+            });
+        }
 
         let lists = [
-            ("Outages and unknown times", found.uptime.iter().flat_map(outages).collect()),
+            ("Outages and unknown times", all_outages(found)),
             ("Failovers", moves(found, false)),
             ("Drills", moves(found, true)),
             ("Changes", changes(found)),
@@ -81,21 +114,78 @@ impl Document {
     }
 }
 
-fn judge(key: &Uptime, target: f64) -> TargetResult {
-    let Some(least) = key.percent else { return TargetResult::Unproven };
-    if key.gaps.iter().any(|gap| gap.heights.is_none()) {
-        TargetResult::Unproven
-    } else if key.total.percent_at_most().unwrap_or(least) < target {
+fn judge(total: Counts, target: f64, is_incomplete: bool) -> TargetResult {
+    let Some(least) = total.percent().filter(|_| !is_incomplete) else { return TargetResult::Unproven };
+    if total.percent_at_most().unwrap_or(least) < target {
         TargetResult::Missed
-    } else if least >= target && key.total.not_in_set == 0 {
+    } else if least >= target && total.not_in_set == 0 {
         TargetResult::Met
     } else {
         TargetResult::Unproven
     }
 }
 
+pub(super) fn set_name(set: &ValidatorSet) -> String {
+    match set.validators.len() {
+        1 => "1 Ethereum validator".to_owned(),
+        count => format!("{count} Ethereum validators"),
+    }
+}
+
+pub(super) fn duties_text(set: &ValidatorSet) -> String {
+    let Some(Attestations { made, missed, not_owed, unknown }) = set.attestations else {
+        return "Attestations and proposals are unknown, because no beacon node was read.".to_owned();
+    };
+    let proposals = proposals_text(set.proposals.as_ref());
+    format!(
+        "Attestations: {made} made, {missed} missed, {unknown} unknown, {not_owed} not owed. Proposals: {proposals}."
+    )
+}
+
+fn proposals_text(proposals: Option<&Proposals>) -> String {
+    let Some(Proposals { made, missed, unknown_epochs, .. }) = proposals else { return "unknown".to_owned() };
+    let more = if *unknown_epochs > 0 { ", and more may have been owed" } else { "" };
+    format!("{made} made, {missed} missed{more}")
+}
+
+pub(super) fn validator_line(validator: &ValidatorUptime) -> ValidatorLine {
+    ValidatorLine {
+        name: name_or_id(validator.key_name.as_ref(), Some(&validator.key_id)),
+        public_key: validator.public_key.as_deref().unwrap_or("unknown").to_owned(),
+        attestations: validator.attestations.map(Attestations::counts),
+        proposals: proposals_text(validator.proposals.as_ref()),
+    }
+}
+
+pub(super) fn all_outages(found: &Collected) -> Vec<Line> {
+    found.uptime.iter().flat_map(outages).chain(found.ethereum.iter().flat_map(set_outages)).collect()
+}
+
+fn set_outages(set: &ValidatorSet) -> Vec<Line> {
+    let key = set_name(set);
+    if set.attestations.is_none() {
+        return vec![Line { time: String::new(), key, text: "Unknown: no beacon node was read".to_owned() }];
+    }
+    let line = |span: &Span, what: &str, more: String| {
+        let epochs = match span.epochs {
+            [first, last] if first == last => format!("Epoch {first}"),
+            [first, last] => format!("Epochs {first} to {last}"),
+        };
+        let noun = if span.attestations == 1 { "attestation" } else { "attestations" };
+        let text =
+            format!("{epochs}: {} {noun} {what}, until {}{more}", span.attestations, short_time(&span.to));
+        Line { time: short_time(&span.from), key: key.clone(), text }
+    };
+
+    let cause = |span: &Span| format!(". Cause: {}", span.cause.as_deref().unwrap_or("none recorded"));
+    let mut lines: Vec<Line> = set.outages.iter().map(|span| line(span, "missed", cause(span))).collect();
+    lines.extend(set.unobserved.iter().map(|span| line(span, "not observed", String::new())));
+    lines.sort_by(|one, other| one.time.cmp(&other.time));
+    lines
+}
+
 /// The outages, and the other times without a signature of this cluster.
-pub(super) fn outages(key: &Uptime) -> Vec<Line> {
+fn outages(key: &Uptime) -> Vec<Line> {
     let line = |heights: Option<[u64; 2]>, from: &str, text: String| {
         let blocks = match heights {
             Some([first, last]) if first == last => format!("Block {first}"),

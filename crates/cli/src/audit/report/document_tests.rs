@@ -90,7 +90,7 @@ fn text_of_users_stays_text() {
 fn the_table_names_the_validator_within_the_released_columns() {
     let mut document = month("val", |_| Some(Outcome::Signed));
     document.keys[0].chain_id = "juno-1".to_owned();
-    document.keys[0].validator_address = "A1B2".to_owned();
+    document.keys[0].covers = Covers::Address("A1B2".to_owned());
 
     let table = csv::render(&document);
     let lines: Vec<&str> = table.lines().collect();

@@ -2,7 +2,7 @@
 //! Pure.
 
 use crate::drill::{DEFAULT_REASON, REASON_MARK};
-use interlock_core::events::{Event, Fact};
+use interlock_core::events::{Event, Fact, is_race};
 use interlock_core::witness::{REASON_PREFIX, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
 use interlock_health::{Kind, Severity};
@@ -22,6 +22,8 @@ pub(super) enum Entry {
     },
     Refusal(Rule),
     Repeats(Rule, u64),
+    /// See [`is_race`].
+    Races(u64),
     /// The start of a critical problem that can be why blocks were missed.
     Alarm(String),
     /// Approvals, and commands that changed nothing.
@@ -88,6 +90,7 @@ impl Entry {
                     entry => entry,
                 };
             }
+            Fact::Repeats { count, are_races: true, .. } => return Self::Races(*count),
             Fact::Repeats { rule, count, .. } => return Self::Repeats(*rule, *count),
             Fact::Alarm(alarm) => {
                 let is_effect = Kind::from_label(&alarm.id.1)
@@ -95,19 +98,24 @@ impl Entry {
                 let is_cause = alarm.is_open && alarm.severity == Severity::Critical.name() && !is_effect;
                 return if is_cause { Self::Alarm(alarm.text.clone()) } else { Self::Routine };
             }
-            Fact::Blocks(_) => return Self::Routine,
+            Fact::Blocks(_) | Fact::Epochs(..) => return Self::Routine,
             Fact::Act(act, detail) => (act.label(), Some(detail)),
             Fact::Restored { reason, .. } => ("restored", Some(reason)),
             Fact::Standing(Standing::InSet) => ("entered-validator-set", None),
             Fact::Standing(Standing::NotInSet) => ("outside-validator-set", None),
             Fact::Standing(Standing::Jailed) => ("jailed", None),
-            Fact::Standing(Standing::Tombstoned) => ("slashed", None),
+            Fact::Standing(Standing::Tombstoned | Standing::Slashed) => ("slashed", None),
+            Fact::Standing(Standing::Pending) => ("validator-pending", None),
+            Fact::Standing(Standing::Active) => ("validator-active", None),
+            Fact::Standing(Standing::Exiting) => ("validator-exiting", None),
+            Fact::Standing(Standing::Exited) => ("validator-exited", None),
         };
         Self::Change(Change { kind, by, reason: None, detail: detail.map(ToString::to_string) })
     }
 
     pub(super) fn read(command: &Command, verdict: &Verdict) -> Self {
         match (verdict, &command.action) {
+            _ if is_race(command, verdict) => Self::Races(1),
             (Verdict::Denied(_), Action::Approve { holder, intent, .. })
                 if verdict.rule() == Rule::NoConflict =>
             {

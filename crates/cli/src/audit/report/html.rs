@@ -1,6 +1,6 @@
 //! A report as one HTML file, which needs no network and no script.
 
-use super::document::{Document, KeySummary, Line, TargetResult};
+use super::document::{Covers, Document, KeySummary, Line, TargetResult, ValidatorLine};
 use interlock_health::uptime::Counts;
 
 pub(super) fn render(document: &Document) -> String {
@@ -27,38 +27,63 @@ pub(super) fn render(document: &Document) -> String {
         }
         body += "</table>\n";
     }
+    for key in keys {
+        if let Covers::Set { validators, .. } = &key.covers {
+            body += &format!("<h2>{}</h2>\n{}", escape(&key.name), validator_table(validators));
+        }
+    }
     include_str!("report.html").replace("{body}", &body)
 }
 
 fn summary(key: &KeySummary, target: f64) -> String {
-    let KeySummary { name, chain_id, validator_address, result, total, days } = key;
+    let KeySummary { name, chain_id, covers, result, total, days } = key;
     let chain_id = escape(chain_id);
-    let address = escape(validator_address);
+    let (address, duties) = match covers {
+        Covers::Address(address) => {
+            (format!(", validator address <code>{}</code>", escape(address)), counts_text(*total, covers))
+        }
+        Covers::Set { duties, .. } => (String::new(), duties.clone()),
+    };
     let class = match result {
         TargetResult::Met => "good",
         TargetResult::Missed => "bad",
         TargetResult::Unproven => "soft",
     };
-    let bars: String = days.iter().map(|(date, counts)| bar(date, *counts, target)).collect();
+    let bars: String = days.iter().map(|(date, counts)| bar(date, *counts, target, covers)).collect();
     format!(
         "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n\
-         <p>Chain <code>{chain_id}</code>, validator address <code>{address}</code></p>\n\
-         <div class=days>{bars}</div>\n<p class=soft>{}</p></section>\n",
+         <p>Chain <code>{chain_id}</code>{address}</p>\n\
+         <div class=days>{bars}</div>\n<p class=soft>{duties}</p></section>\n",
         escape(name),
         percent_text(total.percent()),
-        counts_text(*total)
     )
 }
 
+fn validator_table(validators: &[ValidatorLine]) -> String {
+    let mut table =
+        "<table><thead><tr><th>Validator<th>Uptime<th>Attestations<th>Proposals<tbody>\n".to_owned();
+    for ValidatorLine { name, public_key, attestations, proposals } in validators {
+        let counts = attestations
+            .map(|it| format!("{} made, {} missed, {} unknown", it.signed, it.missed, it.unknown));
+        table += &format!(
+            "<tr><td title={public_key}>{}<td>{}<td>{}<td>{proposals}\n",
+            escape(name),
+            percent_text(attestations.and_then(Counts::percent)),
+            counts.as_deref().unwrap_or("unknown")
+        );
+    }
+    table + "</table>\n"
+}
+
 /// The sign in a bar says the same as its color, for a print in black and white.
-fn bar(date: &str, counts: Option<Counts>, target: f64) -> String {
+fn bar(date: &str, counts: Option<Counts>, target: f64, covers: &Covers) -> String {
     let (class, sign) = match counts {
         Some(counts) if counts.not_in_set == 0 && counts.percent() >= Some(target) => ("good", ""),
         Some(counts) if counts.percent_at_most().is_some_and(|percent| percent < target) => ("bad", "!"),
         _ => ("none", "?"),
     };
     let title = match counts {
-        Some(counts) => format!("{}. {}", percent_text(counts.percent()), counts_text(counts)),
+        Some(counts) => format!("{}. {}", percent_text(counts.percent()), counts_text(counts, covers)),
         None => "not observed".to_owned(),
     };
     let day = date.rsplit('-').next().unwrap_or_default();
@@ -69,10 +94,13 @@ fn percent_text(percent: Option<f64>) -> String {
     percent.map_or_else(|| "no uptime".to_owned(), |percent| format!("{percent:.3} %"))
 }
 
-fn counts_text(Counts { signed, missed, jailed, not_in_set, unknown }: Counts) -> String {
-    format!(
-        "Blocks: {signed} signed, {missed} missed, {jailed} in jail, {unknown} unknown, {not_in_set} outside the validator set."
-    )
+fn counts_text(Counts { signed, missed, jailed, not_in_set, unknown }: Counts, covers: &Covers) -> String {
+    match covers {
+        Covers::Address(_) => format!(
+            "Blocks: {signed} signed, {missed} missed, {jailed} in jail, {unknown} unknown, {not_in_set} outside the validator set."
+        ),
+        Covers::Set { .. } => format!("Attestations: {signed} made, {missed} missed, {unknown} unknown."),
+    }
 }
 
 /// For text between tags.

@@ -12,7 +12,9 @@ mod other_nodes;
 mod outage;
 mod period;
 mod read;
+mod timeline;
 mod uptime;
+mod validators;
 mod view;
 
 use super::args::{AuditReportArgs, DocumentFormat};

@@ -81,7 +81,7 @@ impl Cause {
                 MoveCause::Free => return None,
             },
             Entry::Refusal(_) | Entry::DoubleSign { .. } => (CauseKind::Refused, None),
-            Entry::Move(_) | Entry::Repeats(..) | Entry::Routine => return None,
+            Entry::Move(_) | Entry::Repeats(..) | Entry::Races(_) | Entry::Routine => return None,
         };
 
         let since_ms = match kind {
@@ -97,6 +97,11 @@ impl Cause {
     /// The cluster was lost between its backup and its restore.
     pub(super) fn restore(span_ms: RangeInclusive<u64>) -> Self {
         Self { kind: CauseKind::Restored, detail: None, span_ms }
+    }
+
+    /// A command for many keys makes many such causes.
+    pub(super) fn is_like(&self, next: &Self) -> bool {
+        self.kind == next.kind && self.span_ms.end().abs_diff(*next.span_ms.end()) < ROUNDING_MS
     }
 
     fn text(&self) -> String {

@@ -9,7 +9,7 @@ use crate::audit::now_ms;
 use crate::audit::source::{Page, Source};
 use crate::audit::trail::{Holes, PageError, Trail};
 use crate::error::CliError;
-use interlock_core::events::{Fact, HOUR_MS};
+use interlock_core::events::{Event, Fact, HOUR_MS};
 use std::path::Path;
 
 /// Blocks reach the trail up to this long after their time: at the end of the first hour without a newer one.
@@ -78,17 +78,26 @@ async fn of_events(
         collector.events_begin_at(began_ms);
     }
 
-    let mut holes = Holes::default();
+    let (mut holes, mut has_names) = (Holes::default(), false);
     for (index, label) in outline.labels().filter(|(_, label)| label.touches(&period.with_margin().range())) {
         match trail.page(index).await {
-            Ok(events) => events.iter().for_each(|(link, event)| collector.add_event(Some(*link), event)),
+            Ok(events) => {
+                for (link, event) in &events {
+                    find_names(trail, &mut collector, event, &mut has_names).await;
+                    collector.add_event(Some(*link), event);
+                }
+            }
             Err(error) if label.touches(&period.range()) => holes.add(outline, index, error),
             // Without the blocks around the period, its ends count as unknown.
             Err(_) => {}
         }
     }
-    trail.view.pending.iter().for_each(|event| collector.add_event(None, event));
-    find_identities(trail, &mut collector).await;
+    for event in &trail.view.pending {
+        find_names(trail, &mut collector, event, &mut has_names).await;
+        collector.add_event(None, event);
+    }
+    read_commands(trail, &mut collector, 0, Collector::lacks_identity).await;
+    read_commands(trail, &mut collector, period.to_ms, Collector::needs_later_commands).await;
     holes.texts(PageError::Absent).into_iter().for_each(|text| collector.lacks(text));
     damage.extend(holes.texts(PageError::Damaged));
 
@@ -100,15 +109,29 @@ async fn of_events(
     Ok(Reading { found, comparison, damage })
 }
 
-/// For a key that no cluster has described, only the event of its addition has the chain and the public key.
-async fn find_identities(trail: &Trail, collector: &mut Collector) {
-    for (index, _) in trail.view.outline.labels() {
-        if !collector.lacks_identity() {
+/// The name of a validator decides whether its duties count, so it must be known first. One search is enough.
+async fn find_names(trail: &Trail, collector: &mut Collector, event: &Event, has_searched: &mut bool) {
+    if !*has_searched && collector.lacks_names_for(event) {
+        *has_searched = true;
+        read_commands(trail, collector, 0, |_| true).await;
+    }
+}
+
+/// Reads the commands from a time on, while the collector `needs` them. For a key that no cluster has described, only
+/// the event of its addition has the chain and the public key.
+async fn read_commands(
+    trail: &Trail,
+    collector: &mut Collector,
+    from_ms: u64,
+    needs: fn(&Collector) -> bool,
+) {
+    for (index, _) in trail.view.outline.labels().filter(|(_, label)| label.to_ms >= from_ms) {
+        if !needs(collector) {
             return;
         }
         for (_, event) in trail.page(index).await.unwrap_or_default() {
-            if let Fact::Command(command, _) = &event.fact {
-                collector.identify(command);
+            if let Fact::Command(command, verdict) = &event.fact {
+                collector.identify(command, verdict, Some(event.unix_ms));
             }
         }
     }

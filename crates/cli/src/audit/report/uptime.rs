@@ -120,7 +120,7 @@ impl Uptimes {
     /// Of refusals by one rule, it keeps one in each minute.
     pub(super) fn note(&mut self, key: KeyId, ms: u64, entry: &Entry, text: String) {
         let refused_by = match entry {
-            Entry::Routine => return,
+            Entry::Races(_) | Entry::Routine => return,
             Entry::Refusal(rule) => Some(*rule),
             Entry::DoubleSign { .. } => Some(Rule::NoConflict),
             Entry::Change(change) if change.kind == "added" => {

@@ -1,14 +1,18 @@
 //! The output of a report: one line of JSON, or tables.
 
 use super::collect::{Collected, DoubleSign, Place, Placed};
-use super::document::outages;
+use super::document::{all_outages, duties_text, set_name, validator_line};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
 use super::uptime::{OUTCOMES, Uptime};
+use super::validators::ValidatorSet;
 use crate::audit::PlaceView;
 use crate::output::{cell, table};
 use serde::Serialize;
+
+/// The table shows so many validators of a set. The other formats have all.
+const VALIDATORS_SHOWN: usize = 20;
 
 /// What no trail records, and where to find it. A report never shows these as "none".
 const NOT_RECORDED: [NotRecorded; 3] = [
@@ -123,8 +127,13 @@ pub(super) fn render(view: &ReportView) -> String {
             [&key.chain_id, &key.validator_address].map(|it| it.as_deref().unwrap_or("unknown"));
         text += &format!("{name}: chain {chain_id}, validator address {address}\n");
     }
-    section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
-    section(&mut text, "Gaps in the uptime", gaps(&found.uptime));
+    if !found.uptime.is_empty() || found.ethereum.is_empty() {
+        section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
+    }
+    for set in &found.ethereum {
+        section(&mut text, &format!("{} of chain {}", set_name(set), set.chain_id), Some(validators(set)));
+    }
+    section(&mut text, "Gaps in the uptime", gaps(found));
     section(&mut text, "Changes", changes(&found.changes));
     section(&mut text, "Failovers and drills", moves(&found.moves));
     if found.unlisted_failovers > 0 {
@@ -133,6 +142,9 @@ pub(super) fn render(view: &ReportView) -> String {
     section(&mut text, "Refused double signs", double_signs(&found.double_signs));
     if found.unlisted > 0 {
         text += &format!("and {} requests at other positions\n", found.unlisted);
+    }
+    if found.races > 0 {
+        text += &format!("{} requests of Ethereum stacks came second, which is normal\n", found.races);
     }
     let refusals = found
         .refusals
@@ -188,9 +200,26 @@ fn uptime(keys: &[Uptime]) -> Option<String> {
     rows(head, keys.iter().map(line))
 }
 
-fn gaps(keys: &[Uptime]) -> Option<String> {
-    let lines: Vec<_> = keys.iter().flat_map(outages).map(|line| [line.time, line.key, line.text]).collect();
-    rows(["TIME", "KEY", "GAP"], lines.into_iter())
+fn validators(set: &ValidatorSet) -> String {
+    let percent = |percent: Option<f64>| cell(percent.map(|percent| format!("{percent:.3} %")));
+    let mut text = format!("Uptime: {}. {}\n", percent(set.percent), duties_text(set));
+
+    let mut worst: Vec<_> = set.validators.iter().filter_map(|it| Some((it, it.attestations?))).collect();
+    worst.sort_by_key(|(_, duties)| std::cmp::Reverse(duties.missed + duties.unknown));
+    let lines = worst.iter().take(VALIDATORS_SHOWN).map(|(validator, duties)| {
+        let line = validator_line(validator);
+        let [made, missed, unknown] = [duties.made, duties.missed, duties.unknown].map(|it| it.to_string());
+        [line.name, percent(validator.percent), made, missed, unknown, line.proposals]
+    });
+    text.extend(rows(["KEY", "UPTIME", "MADE", "MISSED", "UNKNOWN", "PROPOSALS"], lines));
+    if worst.len() > VALIDATORS_SHOWN {
+        text += &format!("and {} that missed no more: see --format csv\n", worst.len() - VALIDATORS_SHOWN);
+    }
+    text
+}
+
+fn gaps(found: &Collected) -> Option<String> {
+    rows(["TIME", "KEY", "GAP"], all_outages(found).into_iter().map(|line| [line.time, line.key, line.text]))
 }
 
 fn changes(changes: &[Placed<Change>]) -> Option<String> {

@@ -167,6 +167,7 @@ fn process(signer: &SignerView, is_judged: bool) -> Option<ProcessFacts> {
         fork_seconds: None,
         witness_error: None,
         signs_any_exit: false,
+        unreadable: None,
         token_seconds: None,
         fork: ForkReport::default(),
     })

@@ -2,13 +2,16 @@
 
 use super::{ALPHA, BETA, GAMMA, Problem};
 use crate::beacon_node::epoch_now;
-use crate::chain::ed25519;
+use crate::chain::{GENESIS_ROOT, ed25519, public_hex};
 use crate::judge::BLOCK;
 use crate::kinds::Kind;
 use crate::world::World;
+use interlock_testkit::ethereum::{Block, sign_path};
+use interlock_testkit::http;
 use interlock_testkit::http_server::{Request, Server, response};
 use interlock_testkit::vault;
-use serde_json::json;
+use interlock_testkit::wait::until;
+use serde_json::{Value, json};
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
@@ -142,4 +145,40 @@ fn the_beacon_nodes_of_a_signer_disagree_and_fail() {
     });
 
     world.raises(&[Problem::NoSigner], |world| world.machines[ALPHA].kill());
+}
+
+#[test]
+fn a_client_of_another_fork_asks_and_a_validator_is_slashed() {
+    let mut world = World::with_key(Kind::Ethereum, 1);
+    world.add_machine(ALPHA);
+    world.sign_next();
+    let propose = |world: &World, version: &str| {
+        let mut request = Block { slot: world.height, proposer: 0, parent: 1 }.request(GENESIS_ROOT);
+        request["beacon_block"]["version"] = version.into();
+        let path = sign_path(&public_hex(Kind::Ethereum));
+        http::post(world.machines[ALPHA].address, &path, &request.to_string()).unwrap().code()
+    };
+    world.raises(&[Problem::SignerCannotRead], |world| assert_eq!(propose(world, "HEZE"), 400));
+    world.ends(&[Problem::SignerCannotRead], |world| assert_ne!(propose(world, "FULU"), 400));
+
+    // The witness reads on where it stopped, so the time without a signer is in the report.
+    let attestations = |world: &World, least: u64| {
+        until("recorded epochs", || {
+            let report = world.run("audit report --from 2020-01-01 --to 2100-01-01 --output json");
+            let report: Value = serde_json::from_slice(&report.stdout).unwrap();
+            let set = report["ethereum"][0].clone();
+            if set["attestations"]["missed"].as_u64() >= Some(least) { Ok(set) } else { Err(set.to_string()) }
+        })
+    };
+    let missed = attestations(&world, 1)["attestations"]["missed"].as_u64().unwrap();
+    world.machines[ALPHA].kill();
+    let stopped = epoch_now();
+    until("some epochs", || epoch_now() > stopped + 3);
+    world.start_machine(ALPHA);
+    assert_eq!(attestations(&world, missed + 6)["outages"].as_array().unwrap().len(), 1);
+
+    // One node is enough for the alarm, but not for a freeze.
+    let slash = |world: &World, node: usize| world.chain.beacon_nodes[node].view.lock().slashed = [0].into();
+    world.raises(&[Problem::Slashed], |world| slash(world, 0));
+    world.raises(&[Problem::Frozen], |world| slash(world, 1));
 }

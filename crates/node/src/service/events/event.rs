@@ -47,7 +47,7 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
     let key_name = || recorded.key_name.as_ref().map(ToString::to_string).unwrap_or_default();
     let log_index = recorded.at.log_index;
     let (kind, rule) = match &recorded.fact {
-        Fact::Blocks(_) => return None,
+        Fact::Blocks(_) | Fact::Epochs(..) => return None,
         Fact::Command(..) => return event(&Item::of_event(recorded)?, key_name),
         Fact::Alarm(record) => {
             let ((key, kind), alarm) = Alarm::from_record(record).filter(|(id, _)| id.1.is_listed())?;

@@ -3,7 +3,7 @@
 use super::{SignerUse, Team};
 use crate::health::{KEYS_AT_ONCE, KeyLook, Monitor};
 use interlock_core::announcement::Target;
-use interlock_core::events::{Act, Event, Fact};
+use interlock_core::events::{Act, Event, Fact, KeyPrefix};
 use interlock_core::{Action, KeyId, KeyName};
 use interlock_health::{Assessment, FirstSeen, Problem, Subject, Viewpoint};
 use interlock_proto::{EXPORT_OF_KEY, Identity, v1};
@@ -118,6 +118,10 @@ impl Team {
 
     /// An event of the trail as the team sees it. `None`: it does not.
     pub(in crate::service) fn limit_event(&self, mut event: Event) -> Option<Event> {
+        if let Fact::Epochs(_, sheets) = &mut event.fact {
+            sheets.retain(|sheet| self.has_key_with(sheet.key));
+            return (!sheets.is_empty()).then_some(event);
+        }
         if !self.sees_event(&event) {
             return None;
         }
@@ -125,6 +129,12 @@ impl Team {
             alarm.text = self.redact(&alarm.text);
         }
         Some(event)
+    }
+
+    fn has_key_with(&self, prefix: KeyPrefix) -> bool {
+        let mut lowest = KeyId([0; 32]);
+        lowest.0[..8].copy_from_slice(&prefix.0.to_be_bytes());
+        self.keys.range(lowest..).next().is_some_and(|key| KeyPrefix::from(*key) == prefix)
     }
 
     fn sees_event(&self, event: &Event) -> bool {

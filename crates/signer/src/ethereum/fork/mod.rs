@@ -4,12 +4,12 @@ mod schedule;
 #[cfg(test)]
 mod schedule_tests;
 
-use super::witness::Beacon;
+use super::witness::{Beacon, Forks};
 use crate::config::EthereumConfig;
 use crate::health::Reporter;
 use interlock_client::unix_seconds;
 use interlock_messages::ethereum::{EthereumEpoch, ForkDate, Network};
-use schedule::{Answer, Sources};
+use schedule::{Answer, Sources, later_fork};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -47,17 +47,21 @@ pub(super) fn follow(
 async fn run(in_force: watch::Sender<Network>, nodes: Vec<Beacon>, mut sources: Sources, reporter: Reporter) {
     let configured = in_force.borrow().clone();
     let mut answered_at = vec![Instant::now(); nodes.len()];
+    let mut schedules: Vec<Option<Forks>> = nodes.iter().map(|_| None).collect();
     loop {
         for (index, node) in nodes.iter().enumerate() {
-            match node.gloas_epoch(&configured).await {
-                Ok(epoch) => {
-                    sources.answers[index] = epoch.map_or(Answer::NoDate, Answer::Epoch);
+            match node.forks(&configured).await {
+                Ok(forks) => {
+                    sources.answers[index] =
+                        forks.epochs.get("GLOAS").copied().map_or(Answer::NoDate, Answer::Epoch);
+                    schedules[index] = Some(forks);
                     answered_at[index] = Instant::now();
                 }
                 Err(error) => {
                     tracing::warn!("no fork schedule from beacon node {}: {error}", index + 1);
                     if answered_at[index].elapsed() >= ANSWER_LIFETIME {
                         sources.answers[index] = Answer::Unknown;
+                        schedules[index] = None;
                     }
                 }
             }
@@ -72,10 +76,23 @@ async fn run(in_force: watch::Sender<Network>, nodes: Vec<Beacon>, mut sources: 
         }
 
         let mut fork = sources.report(present_epoch(&configured));
-        if fork.advice.is_some() {
-            let begins = sources.expected().and_then(|epoch| configured.time_of(epoch));
-            fork.at_unix_seconds = begins.and_then(|seconds| seconds.try_into().ok());
+        let mut epoch = sources.expected().filter(|_| fork.advice.is_some());
+        // Without a new release, that fork costs each block. So its advice replaces that about Gloas.
+        if let Some((later, advice)) =
+            schedules.iter().flatten().filter_map(|it| later_fork(&it.epochs)).min()
+        {
+            (epoch, fork.advice) = (Some(later), Some(advice));
         }
+        let time_of = |epoch| {
+            let of_node = || {
+                configured
+                    .clone()
+                    .with_genesis_time(schedules.iter().flatten().next()?.genesis_time)
+                    .time_of(epoch)
+            };
+            configured.time_of(epoch).or_else(of_node)?.try_into().ok()
+        };
+        fork.at_unix_seconds = epoch.and_then(time_of);
         reporter.change(|report| std::mem::replace(&mut report.fork, fork.clone()) != fork);
         sleep(Duration::from_millis(configured.epoch_ms()).min(PAUSE_MAX)).await;
     }

@@ -5,6 +5,22 @@
 
 use interlock_health::ForkReport;
 use interlock_messages::ethereum::EthereumEpoch;
+use std::collections::BTreeMap;
+
+/// The forks whose blocks this release signs, as beacon nodes name them.
+const KNOWN_FORKS: [&str; 7] = ["ALTAIR", "BELLATRIX", "CAPELLA", "DENEB", "ELECTRA", "FULU", "GLOAS"];
+
+/// The first fork of a beacon node that follows all known ones, and the advice about it. Other unknown names are
+/// features of a known fork.
+pub(super) fn later_fork(epochs: &BTreeMap<String, EthereumEpoch>) -> Option<(EthereumEpoch, String)> {
+    let newest_known = KNOWN_FORKS.iter().filter_map(|name| epochs.get(*name)).max();
+    let later = epochs.iter().filter(|(_, epoch)| Some(*epoch) > newest_known);
+    let (name, epoch) = later.min_by_key(|(_, epoch)| **epoch)?;
+    let advice = format!(
+        "a beacon node names the fork {name:.32} at epoch {epoch}, and this release would refuse its blocks: upgrade Interlock"
+    );
+    Some((*epoch, advice))
+}
 
 /// What one beacon node says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,148 +1,293 @@
 //! Requests to one beacon node. Its answers have no signatures, so they prove nothing.
 //!
-//! Upstream: `ethereum/beacon-APIs`. All numbers are JSON strings. Lighthouse and Nimbus know the liveness of no epoch
-//! before the previous one. Prysm knows the rewards of an epoch only after the next one has ended.
+//! Upstream: `ethereum/beacon-APIs`. All numbers are JSON strings. An empty list of validators means all of them.
+//! Lighthouse and Nimbus know the liveness of no epoch before the previous one. Prysm knows the rewards of an epoch
+//! only after the next one has ended, and refuses a list with a validator that did not exist then.
 
 use super::streaks::Liveness;
+use super::validator::Validator;
 use crate::ethereum::web3signer::answer::prefixed;
 use interlock_core::{KeyId, PublicKey};
+use interlock_host::try_blocking;
 use interlock_http::header::{CONTENT_TYPE, HeaderValue};
-use interlock_http::{Client, Request, Settings};
+use interlock_http::{Client, Request, Settings, StatusCode};
 use interlock_messages::ethereum::{EthereumEpoch, Network, Slot};
 use interlock_witness::address::target_of;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The liveness of one validator has 40 bytes, and its reward 110.
+/// The liveness of one validator has 40 bytes, its reward 130, and its record 500.
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Public keys in one request for their indices.
-const KEYS_AT_ONCE: usize = 1000;
+/// Public keys in one request, which are 500 kB. The lowest limit of a node is 16 MiB.
+const KEYS_AT_ONCE: usize = 5_000;
 /// Slots without a block at the end of an epoch, after which a node counts as behind.
 const MISSED_SLOTS_MAX: u64 = 4;
 const MALFORMED: &str = "this is not the answer of a beacon node";
 
-type PublicKeys = BTreeMap<KeyId, PublicKey>;
+pub(super) type PublicKeys = BTreeMap<KeyId, PublicKey>;
 
 #[derive(Debug)]
 pub(crate) struct Beacon {
     pub(super) client: Client,
-    /// Each node has its own, so that a wrong index changes only what this node says.
-    pub(super) indices: BTreeMap<KeyId, u64>,
+    /// Each node has its own, so that a wrong index changes only what this node says. A key without a deposit is
+    /// absent.
+    pub(super) validators: BTreeMap<KeyId, Validator>,
+}
+
+/// The forks of a node that have a date, by their names.
+#[derive(Debug)]
+pub(crate) struct Forks {
+    pub(crate) genesis_time: u64,
+    pub(crate) epochs: BTreeMap<String, EthereumEpoch>,
+}
+
+/// What an attestation has earned or cost, in Gwei.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(super) struct Reward {
+    validator_index: Text<u64>,
+    source: Text<i64>,
+    target: Text<i64>,
+}
+
+impl Reward {
+    /// Whether the chain has the attestation. Without finality, it earns nothing, but only its absence costs.
+    pub(super) fn is_included(self) -> bool {
+        self.source.0 >= 0 || self.target.0 >= 0
+    }
+}
+
+/// A number in a JSON string.
+#[derive(Debug, Clone, Copy)]
+struct Text<T>(T);
+
+impl<'de, T: std::str::FromStr> Deserialize<'de> for Text<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map(Self).map_err(|_| serde::de::Error::custom(MALFORMED))
+    }
+}
+
+#[derive(Deserialize)]
+struct Answer<T> {
+    data: T,
+}
+
+#[derive(Deserialize)]
+struct ValidatorRow {
+    index: Text<u64>,
+    validator: ValidatorRecord,
+}
+
+#[derive(Deserialize)]
+struct ValidatorRecord {
+    pubkey: String,
+    slashed: bool,
+    activation_epoch: Text<u64>,
+    exit_epoch: Text<u64>,
+}
+
+#[derive(Deserialize)]
+struct LivenessRow {
+    index: Text<u64>,
+    is_live: bool,
+}
+
+#[derive(Deserialize)]
+struct Rewards {
+    total_rewards: Vec<Reward>,
+}
+
+#[derive(Deserialize)]
+struct ProposerRow {
+    slot: Text<u64>,
+    validator_index: Text<u64>,
 }
 
 impl Beacon {
     pub(crate) fn new(url: &str) -> Result<Self, String> {
+        Self::with_timeout(url, TIMEOUT)
+    }
+
+    pub(super) fn with_timeout(url: &str, timeout: Duration) -> Result<Self, String> {
         let settings = Settings {
             authorities: None,
             certificate: None,
-            timeout: TIMEOUT,
+            timeout,
             answer_bytes_max: ANSWER_BYTES_MAX,
             reuse: true,
         };
         let client = Client::new(target_of(url)?, &settings).map_err(|error| error.to_string())?;
-        Ok(Self { client, indices: BTreeMap::new() })
+        Ok(Self { client, validators: BTreeMap::new() })
     }
 
-    /// Returns `data` of the answer. With a body, the request is a POST.
-    async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, String> {
+    /// Returns `data` of the answer. With a body, the request is a POST. `None`: the status is 404.
+    async fn find<T: DeserializeOwned + Send + 'static>(
+        &self,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<Option<T>, String> {
         let url = format!("/eth/v1/{path}");
         let request = body.map_or(Request::get(&url), |body| Request::post(&url, body.to_string()));
         let request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
+        if answer.status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
         if !answer.status.is_success() {
             return Err(format!("{url}: status {}", answer.status));
         }
+
+        // A large answer must not delay a signature.
         let body = answer.body.map_err(|error| format!("{url}: {error}"))?;
-        let mut answer: Map<String, Value> = serde_json::from_slice(&body).map_err(|_| MALFORMED)?;
-        Ok(answer.remove("data").ok_or(MALFORMED)?)
+        let parse = move || serde_json::from_slice::<Answer<T>>(&body).map_err(|_| MALFORMED);
+        Ok(Some(try_blocking(parse).await?.data))
+    }
+
+    async fn ask<T: DeserializeOwned + Send + 'static>(
+        &self,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<T, String> {
+        self.find(path, body)
+            .await?
+            .ok_or_else(|| format!("/eth/v1/{path}: status {}", StatusCode::NOT_FOUND))
     }
 
     /// The Unix time of slot 0, if the node serves this network.
     pub(super) async fn genesis_time(&self, network: &Network) -> Result<u64, String> {
-        let genesis = self.ask("beacon/genesis", None).await?;
+        let genesis: Value = self.ask("beacon/genesis", None).await?;
         if genesis["genesis_validators_root"] != prefixed(&network.genesis_validators_root().0) {
             return Err(format!("its network is not {}", network.name()));
         }
         Ok(number(&genesis["genesis_time"]).ok_or(MALFORMED)?)
     }
 
-    /// The first epoch of Gloas, if the node serves this network. `None`: its release has no date for the fork.
-    pub(crate) async fn gloas_epoch(&self, network: &Network) -> Result<Option<EthereumEpoch>, String> {
-        self.genesis_time(network).await?;
-        let spec = self.ask("config/spec", None).await?;
-        let Some(epoch) = spec.as_object().ok_or(MALFORMED)?.get("GLOAS_FORK_EPOCH") else { return Ok(None) };
+    /// Fails if the node serves another network.
+    pub(crate) async fn forks(&self, network: &Network) -> Result<Forks, String> {
+        let genesis_time = self.genesis_time(network).await?;
+        let spec: Map<String, Value> = self.ask("config/spec", None).await?;
 
-        let epoch = number(epoch).map(EthereumEpoch).ok_or(MALFORMED)?;
-        Ok((epoch != EthereumEpoch::NEVER).then_some(epoch))
+        let mut epochs = BTreeMap::new();
+        for (setting, value) in &spec {
+            let Some(name) = setting.strip_suffix("_FORK_EPOCH") else { continue };
+            epochs.insert(name.to_owned(), number(value).map(EthereumEpoch).ok_or(MALFORMED)?);
+        }
+        epochs.retain(|_, epoch| *epoch != EthereumEpoch::NEVER);
+        Ok(Forks { genesis_time, epochs })
     }
 
-    /// Asks for the indices that are not known yet. A key without a deposit has none.
-    async fn find_indices(&mut self, network: &Network, keys: &PublicKeys) -> Result<(), String> {
-        let unknown = keys.iter().filter(|(id, _)| !self.indices.contains_key(id));
-        let unknown: BTreeMap<_, _> = unknown.map(|(id, key)| (prefixed(key.as_bytes()), *id)).collect();
-        if !unknown.is_empty() {
-            self.genesis_time(network).await?;
-        }
-        for some in unknown.keys().collect::<Vec<_>>().chunks(KEYS_AT_ONCE) {
-            let found = self.ask("beacon/states/head/validators", Some(json!({ "ids": some }))).await?;
-            for row in found.as_array().ok_or(MALFORMED)? {
-                let id = row["validator"]["pubkey"].as_str().and_then(|key| unknown.get(key));
-                self.indices.insert(*id.ok_or(MALFORMED)?, number(&row["index"]).ok_or(MALFORMED)?);
-            }
+    /// Fails unless the node has the blocks of this network up to the end of the epoch. A node that is behind calls
+    /// validators not live, and their duties missed.
+    pub(super) async fn check_synced(&self, network: &Network, epoch: u64) -> Result<(), String> {
+        self.genesis_time(network).await?;
+        let node: Value = self.ask("node/syncing", None).await?;
+        let head = number(&node["head_slot"]).ok_or(MALFORMED)?;
+        let reached = network.epoch_of(Slot(head.saturating_add(MISSED_SLOTS_MAX)));
+        if node["is_syncing"] != false || reached <= EthereumEpoch(epoch) {
+            return Err(format!("it is behind, at slot {head}"));
         }
         Ok(())
     }
 
-    /// Asks about validators. Without any, it sends nothing: a node would refuse, or answer for all of the network.
-    async fn ask_about(&self, path: &str, keys: impl Iterator<Item = &KeyId>) -> Result<Value, String> {
-        let indices: Vec<_> = keys.filter_map(|key| self.indices.get(key)).map(u64::to_string).collect();
-        if indices.is_empty() { Ok(Value::Null) } else { self.ask(path, Some(json!(indices))).await }
-    }
-
-    /// Whether each key was live in an epoch that has ended.
-    pub(super) async fn liveness(
+    /// Replaces [`Self::validators`]. After an error, there are none.
+    pub(super) async fn read_validators(
         &mut self,
         network: &Network,
         epoch: u64,
         keys: &PublicKeys,
-    ) -> Result<Liveness, String> {
-        self.find_indices(network, keys).await?;
-        let answer = self.ask_about(&format!("validator/liveness/{epoch}"), keys.keys()).await?;
-        let rows = by_index(&answer, "index");
-        let is_live =
-            |id| self.indices.get(id).map_or(Some(false), |index| rows.get(index)?["is_live"].as_bool());
-        let found: Option<Liveness> = keys.keys().map(|id| Some((*id, is_live(id)?))).collect();
-        let found = found.ok_or("its answer lacks some validators")?;
-        // A node that is behind reports validators as not live.
-        if found.values().any(|is_live| !is_live) {
-            let node = self.ask("node/syncing", None).await?;
-            let head = number(&node["head_slot"]).ok_or(MALFORMED)?;
-            let reached = network.epoch_of(Slot(head.saturating_add(MISSED_SLOTS_MAX)));
-            if node["is_syncing"] != false || reached <= EthereumEpoch(epoch) {
-                return Err(format!("it is behind, at slot {head}"));
+    ) -> Result<(), String> {
+        self.validators.clear();
+        self.check_synced(network, epoch).await?;
+
+        let mut validators = BTreeMap::new();
+        let mut keys = keys.iter().peekable();
+        while keys.peek().is_some() {
+            let some = keys.by_ref().take(KEYS_AT_ONCE);
+            let ids: BTreeMap<_, _> = some.map(|(id, key)| (prefixed(key.as_bytes()), *id)).collect();
+            let body = json!({ "ids": Vec::from_iter(ids.keys()) });
+            let rows: Vec<ValidatorRow> = self.ask("beacon/states/head/validators", Some(body)).await?;
+
+            for ValidatorRow { index: Text(index), validator: record } in rows {
+                let validator = Validator {
+                    index,
+                    activation_epoch: record.activation_epoch.0,
+                    exit_epoch: record.exit_epoch.0,
+                    is_slashed: record.slashed,
+                };
+                validators.insert(*ids.get(&record.pubkey).ok_or(MALFORMED)?, validator);
             }
         }
-        Ok(found)
+        self.validators = validators;
+        Ok(())
+    }
+
+    /// Whether each key was live in an epoch that has ended. Call [`Self::read_validators`] first.
+    pub(super) async fn liveness(&self, epoch: u64, keys: &PublicKeys) -> Result<Liveness, String> {
+        let mut rows: Vec<LivenessRow> = Vec::new();
+        if let Some(indices) = list(self.validators.values().map(|validator| validator.index)) {
+            rows = self.ask(&format!("validator/liveness/{epoch}"), Some(indices)).await?;
+        }
+
+        let live: BTreeMap<u64, bool> = rows.iter().map(|row| (row.index.0, row.is_live)).collect();
+        let is_live = |id| self.validators.get(id).map_or(Some(false), |it| live.get(&it.index).copied());
+        let found: Option<Liveness> = keys.keys().map(|id| Some((*id, is_live(id)?))).collect();
+        Ok(found.ok_or("its answer lacks some validators")?)
+    }
+
+    /// By validator index. Some nodes leave out a validator that owed nothing.
+    pub(super) async fn rewards(
+        &self,
+        epoch: u64,
+        indices: impl Iterator<Item = u64>,
+    ) -> Result<BTreeMap<u64, Reward>, String> {
+        let Some(indices) = list(indices) else { return Ok(BTreeMap::new()) };
+        let rewards: Rewards =
+            self.ask(&format!("beacon/rewards/attestations/{epoch}"), Some(indices)).await?;
+        Ok(rewards.total_rewards.into_iter().map(|reward| (reward.validator_index.0, reward)).collect())
     }
 
     /// Those of the keys that got a reward for their target vote. Only an attestation in a block earns it.
     pub(super) async fn attested(&self, epoch: u64, keys: &[KeyId]) -> Result<Vec<KeyId>, String> {
-        let answer = self.ask_about(&format!("beacon/rewards/attestations/{epoch}"), keys.iter()).await?;
-        let rows = by_index(&answer["total_rewards"], "validator_index");
-        let reward = |key| number(&rows.get(self.indices.get(key)?)?["target"]);
-        Ok(keys.iter().filter(|key| reward(key).is_some_and(|gwei| gwei > 0)).copied().collect())
+        let index_of = |key| self.validators.get(key).filter(|it| it.must_attest(epoch)).map(|it| it.index);
+        let rewards = self.rewards(epoch, keys.iter().filter_map(index_of)).await?;
+        let has_earned = |key| Some(rewards.get(&index_of(key)?)?.target.0 > 0);
+        Ok(keys.iter().filter(|key| has_earned(key) == Some(true)).copied().collect())
+    }
+
+    /// The index of the proposer of each slot.
+    pub(super) async fn proposers(
+        &self,
+        network: &Network,
+        epoch: u64,
+    ) -> Result<BTreeMap<u64, u64>, String> {
+        let rows: Vec<ProposerRow> = self.ask(&format!("validator/duties/proposer/{epoch}"), None).await?;
+        let proposers: BTreeMap<_, _> = rows.iter().map(|row| (row.slot.0, row.validator_index.0)).collect();
+
+        // Slot 0 has no proposer.
+        let is_whole = proposers.len() as u64 + u64::from(epoch == 0) >= network.slots_per_epoch();
+        let is_of_epoch = proposers.keys().all(|slot| network.epoch_of(Slot(*slot)).0 == epoch);
+        if is_whole && is_of_epoch { Ok(proposers) } else { Err(MALFORMED.to_owned()) }
+    }
+
+    /// The index of the validator whose block the chain has in this slot. `None`: it has none.
+    pub(super) async fn author(&self, slot: u64) -> Result<Option<u64>, String> {
+        let found: Option<Value> = self.find(&format!("beacon/headers/{slot}"), None).await?;
+        let Some(block) = found.filter(|block| block["canonical"] != false) else { return Ok(None) };
+        Ok(Some(number(&block["header"]["message"]["proposer_index"]).ok_or(MALFORMED)?))
     }
 }
 
-/// `None` also for a negative number.
 fn number(value: &Value) -> Option<u64> {
     value.as_str()?.parse().ok()
 }
 
-fn by_index<'a>(rows: &'a Value, field: &str) -> BTreeMap<u64, &'a Value> {
-    rows.as_array().into_iter().flatten().filter_map(|row| Some((number(&row[field])?, row))).collect()
+/// `None`: it would be empty.
+fn list(indices: impl Iterator<Item = u64>) -> Option<Value> {
+    let indices: Vec<String> = indices.map(|index| index.to_string()).collect();
+    (!indices.is_empty()).then(|| indices.into())
 }
 
 #[cfg(test)]

@@ -3,8 +3,10 @@
 #[path = "../../../tests/signers/ethereum/beacon_node.rs"]
 mod beacon_node;
 
+use super::super::account::{Accountant, Roster};
 use super::*;
 use beacon_node::{BeaconNode, NETWORK, epoch_now};
+use interlock_core::witness::Outcome;
 use interlock_core::{ChainIdentity, Digest};
 
 struct World {
@@ -28,8 +30,9 @@ impl World {
 
     /// Asks again if the epoch has become too old for the node, which happens on a busy machine.
     async fn liveness(&mut self) -> Result<Vec<bool>, String> {
+        self.beacon.read_validators(&self.network, epoch_now() - 1, &self.keys).await?;
         for _ in 0..50 {
-            match self.beacon.liveness(&self.network, epoch_now() - 1, &self.keys).await {
+            match self.beacon.liveness(epoch_now() - 1, &self.keys).await {
                 Err(error) if error.contains("/liveness/") && error.contains("status 400") => {}
                 found => return found.map(|found| found.into_values().collect()),
             }
@@ -39,14 +42,44 @@ impl World {
 }
 
 #[tokio::test]
-async fn ten_thousand_keys_cost_one_request_for_each_epoch() {
+async fn ten_thousand_keys_cost_two_requests_for_their_standings() {
     let mut world = World::new(10_000).await;
     world.node.view.lock().attesting = (0..10_000).collect();
     assert_eq!(world.liveness().await, Ok(vec![true; 10_000]));
-    assert_eq!(["genesis", "validators"].map(|part| world.node.asked(part)), [1, 10]);
-    world.node.view.lock().asked.clear();
-    let found = world.beacon.liveness(&world.network, epoch_now(), &world.keys).await;
-    assert_eq!((found.unwrap().len(), world.node.asked("/"), world.node.asked("liveness")), (10_000, 1, 1));
+    assert_eq!(["genesis", "syncing", "validators"].map(|part| world.node.asked(part)), [1, 1, 2]);
+}
+
+#[tokio::test]
+async fn the_duties_of_an_epoch_are_those_that_the_node_shows() {
+    let mut world = World::new(4).await;
+    let epoch = epoch_now() - 10;
+    {
+        let mut view = world.node.view.lock();
+        view.attesting.insert(0);
+        view.exit_epochs.insert(2, epoch);
+        view.validators.pop();
+    }
+    world.liveness().await.unwrap();
+    let roster = Roster {
+        network: world.network.clone().with_genesis_time(1_700_000_000),
+        ended_epoch: epoch + 9,
+        validators: world.keys.keys().map(|key| (*key, world.beacon.validators.get(key).copied())).collect(),
+        next_epoch: None,
+    };
+    let accountant = Accountant::new(std::slice::from_ref(&world.node.url)).unwrap();
+
+    let note = accountant.read(&roster, epoch).await.unwrap();
+    let found = note.validators.iter().map(|it| (it.attestation, it.proposals.first().map(|it| it.is_made)));
+    let expected = [
+        (Outcome::Signed, Some(true)),
+        (Outcome::Missed, Some(false)),
+        (Outcome::NotInSet, None),
+        (Outcome::NotInSet, None),
+    ];
+    assert_eq!((found.collect::<Vec<_>>(), note.has_proposals), (expected.to_vec(), true));
+
+    world.node.view.lock().is_syncing = true;
+    assert_eq!(accountant.read(&roster, epoch).await, None);
 }
 
 #[tokio::test]
@@ -65,7 +98,7 @@ async fn only_a_complete_answer_of_a_synced_node_of_this_network_says_not_live()
 
     for (answer, cause) in [
         (json!([{"index": "0", "is_live": false}]), "lacks some validators"),
-        (json!([{"index": "0"}, {"index": "1"}, {"index": "2"}]), "lacks some validators"),
+        (json!([{"index": "0"}, {"index": "1"}, {"index": "2"}]), MALFORMED),
         (json!("x".repeat(ANSWER_BYTES_MAX)), "longer than"),
     ] {
         view.lock().liveness = Some(answer);
@@ -76,6 +109,5 @@ async fn only_a_complete_answer_of_a_synced_node_of_this_network_says_not_live()
     view.lock().is_syncing = true;
     assert!(world.liveness().await.unwrap_err().contains("behind"));
     view.lock().root = format!("0x{}", "08".repeat(32));
-    world.beacon.indices.clear();
     assert!(world.liveness().await.unwrap_err().contains("its network is not"));
 }

@@ -13,13 +13,17 @@ use interlock_messages::ethereum::{Network, parse_identifier};
 /// If an answer is refused, or lacks the fork or an attestation of this key.
 pub async fn read_beacon_node(url: &str, network: Network, key: PublicKey) -> Result<(), String> {
     let mut node = Beacon::new(url)?;
-    let genesis_time = node.genesis_time(&network).await?;
-    let gloas_epoch = node.gloas_epoch(&network).await?.ok_or("no fork")?;
-    let network = network.with_genesis_time(genesis_time).with_gloas_epoch(gloas_epoch);
+    let forks = node.forks(&network).await?;
+    let gloas_epoch = *forks.epochs.get("GLOAS").ok_or("no fork")?;
+    let network = network.with_genesis_time(forks.genesis_time).with_gloas_epoch(gloas_epoch);
     let epoch = ended_epoch(&network).ok_or("no epoch has ended")?;
 
     let id = KeyId([0; 32]);
-    node.liveness(&network, epoch, &[(id, key)].into()).await?;
+    let keys = [(id, key)].into();
+    node.read_validators(&network, epoch, &keys).await?;
+    node.liveness(epoch, &keys).await?;
+    node.proposers(&network, 0).await?;
+    node.author(1).await?;
     node.attested(epoch, &[id]).await?.first().ok_or("no attestation")?;
     Ok(())
 }

@@ -1,29 +1,38 @@
-//! The witness of Ethereum keys. Once in each epoch, it asks beacon nodes which validators were live.
+//! The witness of Ethereum keys. Once in each epoch, it asks beacon nodes for the standing of each validator, and
+//! which were live.
 //!
 //! The leader compares the live keys with its approvals. One beacon node can cause an alarm, and can make a key wait
-//! that has not begun to sign. A freeze needs two nodes that both show an attestation on the chain.
+//! that has not begun to sign. A freeze needs two nodes that both show an attestation, or a slashing.
 
+mod account;
 mod beacon;
 pub mod fuzzing;
 mod streaks;
+mod validator;
 
-pub(super) use beacon::Beacon;
+pub(super) use beacon::{Beacon, Forks};
 
 use super::keys::Keys;
 use crate::config::{BeaconWitnessConfig, OnForeign};
 use crate::sign::Refused;
+use account::{Accountant, Roster};
+use beacon::PublicKeys;
 use interlock_client::{CallLimits, KeySelector, Refusal, Repeat, get_key, unix_seconds};
 use interlock_core::{KeyId, Rule};
+use interlock_health::Standing;
 use interlock_host::Mutex;
 use interlock_messages::ethereum::{EthereumEpoch, Network, Slot};
-use interlock_proto::{WITNESSED_MAX, v1};
+use interlock_proto::v1::witness_request::Seen;
+use interlock_proto::{WITNESSED_MAX, v1, validator_standing_to_wire};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 use streaks::Streaks;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use validator::most_serious;
 
 /// Pause between two looks at the clock.
 const TICK: Duration = Duration::from_millis(250);
@@ -32,6 +41,8 @@ const GENESIS_AGAIN: Duration = Duration::from_secs(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A validator client waits for this read, and gives up after 3 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Single epochs can fail: Lodestar has no rewards if the next epoch ends without a block.
+const UNREAD_EPOCHS_MAX: usize = 3;
 
 const BLIND: &str = "its witness reads no beacon node, so it sees no copy and ends no wait: see its log";
 
@@ -40,10 +51,12 @@ pub(super) struct Witness {
     keys: Arc<Keys>,
     config: BeaconWitnessConfig,
     streaks: Mutex<Streaks>,
-    /// Keys that need no wait, while the guard nodes describe them with this log index. An unfreeze changes it.
-    begun: Mutex<BTreeMap<KeyId, Option<u64>>>,
+    /// Whether a key has begun to sign, while the guard nodes describe it with this log index. An unfreeze changes it.
+    begun: Mutex<BTreeMap<KeyId, (Option<u64>, bool)>>,
     /// Beacon nodes that answered about the newest epoch.
     answering: AtomicUsize,
+    /// The newest epochs in a row whose duties no node has given.
+    unread_epochs: AtomicUsize,
 }
 
 impl Witness {
@@ -59,8 +72,13 @@ impl Witness {
             streaks: Mutex::default(),
             begun: Mutex::default(),
             answering: AtomicUsize::new(0),
+            unread_epochs: AtomicUsize::new(0),
         });
-        tasks.spawn(Arc::clone(&witness).run(nodes));
+        let (rosters, receiver) = watch::channel(None);
+        if witness.config.uptime != Some(false) {
+            tasks.spawn(Accountant::new(&witness.config.beacon_nodes)?.run(Arc::clone(&witness), receiver));
+        }
+        tasks.spawn(Arc::clone(&witness).run(nodes, rosters));
         Ok(witness)
     }
 
@@ -68,23 +86,30 @@ impl Witness {
         self.answering.load(Ordering::Relaxed)
     }
 
+    pub(super) fn wait_epochs(&self) -> u64 {
+        self.config.wait_epochs
+    }
+
     /// Refuses a key that has not begun to sign, until it was not live for `wait_epochs`.
-    pub(super) async fn check_wait(&self, key: KeyId) -> Result<(), Refused> {
+    ///
+    /// Clients publish the messages of a slot after the slowest answer. So for a message that `needs_no_approval`, a
+    /// key that was waiting is refused without a call to the leader.
+    pub(super) async fn check_wait(&self, key: KeyId, needs_no_approval: bool) -> Result<(), Refused> {
         let quiet = self.streaks.lock().quiet_epochs(key);
         let wanted = self.config.wait_epochs;
-        let described_at = self.keys.standing.described_at(key);
-        if quiet >= wanted || self.begun.lock().get(&key) == Some(&described_at) {
+        if quiet >= wanted {
             return Ok(());
         }
-        let limits = CallLimits {
-            deadline: Instant::now() + READ_TIMEOUT,
-            attempt_timeout: READ_TIMEOUT / 2,
-            repeat: Repeat::Always,
+
+        let described_at = self.keys.standing.described_at(key);
+        let known =
+            self.begun.lock().get(&key).filter(|(at, _)| *at == described_at).map(|(_, begun)| *begun);
+        let has_begun = match known {
+            Some(has_begun) if has_begun || needs_no_approval => has_begun,
+            _ => self.has_begun(key).await?,
         };
-        let read = get_key(&self.keys.leader, &KeySelector::Id(key), limits).await;
-        let (_, record) = read.map_err(|error| Refused::Unavailable(error.to_string()))?;
-        if !record.starting {
-            self.begun.lock().insert(key, described_at);
+        self.begun.lock().insert(key, (described_at, has_begun));
+        if has_begun {
             return Ok(());
         }
         let message =
@@ -92,7 +117,18 @@ impl Witness {
         Err(Refused::Denied(Refusal { rule: Rule::Witnessed.number(), message }))
     }
 
-    async fn run(self: Arc<Self>, mut nodes: Vec<Beacon>) {
+    async fn has_begun(&self, key: KeyId) -> Result<bool, Refused> {
+        let limits = CallLimits {
+            deadline: Instant::now() + READ_TIMEOUT,
+            attempt_timeout: READ_TIMEOUT / 2,
+            repeat: Repeat::Always,
+        };
+        let read = get_key(&self.keys.leader, &KeySelector::Id(key), limits).await;
+        let (_, record) = read.map_err(|error| Refused::Unavailable(error.to_string()))?;
+        Ok(!record.starting)
+    }
+
+    async fn run(self: Arc<Self>, mut nodes: Vec<Beacon>, rosters: watch::Sender<Option<Arc<Roster>>>) {
         let network =
             with_time(self.keys.shared_signer.network.clone(), &nodes, || self.set_error(Some(BLIND))).await;
         let mut checked = None;
@@ -100,13 +136,21 @@ impl Witness {
             let ended = ended_epoch(&network);
             if let Some(epoch) = ended.filter(|_| ended != checked) {
                 let is_first = std::mem::replace(&mut checked, ended).is_none();
-                self.observe(&network, epoch, &mut nodes).await;
+                let keys =
+                    self.keys.key_map().iter().map(|(key, it)| (it.shared.key.id(), key.clone())).collect();
+                let has_standings = self.observe(&network, epoch, &keys, &mut nodes).await;
                 // Only epochs after an unfreeze count. A new process does not know when that was.
                 self.streaks.lock().forget_live(|key| is_first || !self.keys.standing.is_active(key));
                 if let Err(error) = self.report(&network, epoch.saturating_sub(1), &nodes).await {
                     tracing::warn!("witness: cannot compare epoch {epoch} with the approvals: {error}");
                     // Our own signers may have signed aggregates, but no attestations.
                     self.streaks.lock().forget_live(|_| true);
+                }
+                if has_standings {
+                    match self.report_standings(&network, epoch, &keys, &nodes).await {
+                        Ok(roster) => drop(rosters.send_replace(roster.map(Arc::new))),
+                        Err(error) => tracing::warn!("witness: cannot report the standings: {error}"),
+                    }
                 }
                 self.set_error(self.find_error(epoch.saturating_sub(1), &nodes).await);
             }
@@ -119,16 +163,20 @@ impl Witness {
         if self.answering() == 0 {
             return Some(BLIND);
         }
-        let key = *nodes
-            .iter()
-            .find_map(|node| node.indices.keys().next())
-            .filter(|_| self.config.on_foreign == OnForeign::Freeze)?;
-        let mut able = 0;
-        for node in nodes.iter().filter(|node| node.indices.contains_key(&key)) {
-            able += usize::from(node.attested(epoch, &[key]).await.is_ok());
+        let owing = nodes.iter().flat_map(|node| &node.validators).find(|(_, it)| it.must_attest(epoch));
+        if let Some((key, _)) = owing.filter(|_| self.config.on_foreign == OnForeign::Freeze) {
+            let mut able = 0;
+            for node in nodes.iter().filter(|node| node.validators.contains_key(key)) {
+                able += usize::from(node.attested(epoch, &[*key]).await.is_ok());
+            }
+            if able < 2 {
+                return Some(
+                    "its witness cannot freeze a key: fewer than two beacon nodes give attestation rewards",
+                );
+            }
         }
-        (able < 2).then_some(
-            "its witness cannot freeze a key: fewer than two beacon nodes give attestation rewards",
+        (self.unread_epochs.load(Ordering::Relaxed) >= UNREAD_EPOCHS_MAX).then_some(
+            "no beacon node gives attestation rewards, so reports lack the uptime: add another, or set uptime = false",
         )
     }
 
@@ -140,21 +188,63 @@ impl Witness {
             .change(|report| std::mem::replace(&mut report.witness_error, error) != report.witness_error);
     }
 
-    async fn observe(&self, network: &Network, epoch: u64, nodes: &mut [Beacon]) {
-        let keys = self.keys.key_map().iter().map(|(key, it)| (it.shared.key.id(), key.clone())).collect();
-        let mut answers = Vec::new();
+    /// Returns whether a node has shown the validators.
+    async fn observe(&self, network: &Network, epoch: u64, keys: &PublicKeys, nodes: &mut [Beacon]) -> bool {
+        let (mut answers, mut has_standings) = (Vec::new(), false);
         for node in nodes {
-            match node.liveness(network, epoch, &keys).await {
+            let liveness = match node.read_validators(network, epoch, keys).await {
+                Ok(()) => {
+                    has_standings = true;
+                    node.liveness(epoch, keys).await
+                }
+                Err(error) => Err(error),
+            };
+            match liveness {
                 Ok(answer) => answers.push(answer),
                 Err(error) => {
-                    tracing::warn!("witness: no liveness of epoch {epoch} from {}: {error}", node.client);
-                    // Another node may answer at this address next time.
-                    node.indices.clear();
+                    tracing::warn!("witness: no liveness of epoch {epoch} from {}: {error}", node.client)
                 }
             }
         }
         self.answering.store(answers.len(), Ordering::Relaxed);
         self.streaks.lock().add(epoch, answers.iter());
+        has_standings
+    }
+
+    /// `None`: the guard cluster keeps no account of epochs.
+    async fn report_standings(
+        &self,
+        network: &Network,
+        ended_epoch: u64,
+        keys: &PublicKeys,
+        nodes: &[Beacon],
+    ) -> Result<Option<Roster>, String> {
+        let present = ended_epoch.saturating_add(1);
+        let mut roster =
+            Roster { network: network.clone(), ended_epoch, validators: BTreeMap::new(), next_epoch: None };
+        let mut standings = Vec::new();
+        for key in keys.keys() {
+            let answers = nodes.iter().filter_map(|node| node.validators.get(key).copied());
+            let is_agreed = answers.clone().filter(|validator| validator.is_slashed).count() >= 2;
+            let validator = most_serious(answers, present);
+            roster.validators.insert(*key, validator);
+            standings.push(v1::ValidatorStanding {
+                key_id: key.0.to_vec(),
+                standing: validator_standing_to_wire(
+                    validator.map_or(Standing::Pending, |it| it.standing(present)),
+                ),
+                freeze: is_agreed && self.config.on_foreign == OnForeign::Freeze,
+            });
+        }
+
+        let mut keeps_epochs = false;
+        for some in standings.chunks(WITNESSED_MAX) {
+            let report = v1::StandingReport { validators: some.to_vec() };
+            let Some(answer) = self.call(Seen::Standings(report)).await? else { return Ok(None) };
+            keeps_epochs = answer.keeps_epochs;
+            roster.next_epoch = roster.next_epoch.into_iter().chain(answer.next_epoch).min();
+        }
+        Ok(keeps_epochs.then_some(roster))
     }
 
     /// Lets the leader judge the keys that were live in `epoch` and in the next one.
@@ -190,14 +280,18 @@ impl Witness {
         let mut foreign = Vec::new();
         for some in keys.chunks(WITNESSED_MAX).chain(keys.is_empty().then_some(keys)) {
             let key_ids = some.iter().map(|key| key.0.to_vec()).collect();
-            let seen = v1::witness_request::Seen::Live(v1::LiveReport { key_ids, ..report.clone() });
-            let request = v1::WitnessRequest { seen: Some(seen), ..v1::WitnessRequest::default() };
-            let answer =
-                self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;
-            let answer = answer.map_err(|error| error.to_string())?.ok_or("upgrade the guard nodes")?;
+            let answer = self.call(Seen::Live(v1::LiveReport { key_ids, ..report.clone() })).await?;
+            let answer = answer.ok_or("upgrade the guard nodes")?;
             foreign.extend(answer.foreign_key_ids.iter().filter_map(|id| interlock_proto::key_id(id).ok()));
         }
         Ok(foreign)
+    }
+
+    /// `None`: the leader refuses the report, or is too old for it.
+    async fn call(&self, seen: Seen) -> Result<Option<v1::WitnessResponse>, String> {
+        let request = v1::WitnessRequest { seen: Some(seen), ..v1::WitnessRequest::default() };
+        let answer = self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;
+        answer.map_err(|error| error.to_string())
     }
 }
 
@@ -232,6 +326,6 @@ async fn with_time(network: Network, nodes: &[Beacon], failed: impl Fn()) -> Net
 /// The newest epoch that has ended, and whose last attestations had time to arrive: two slots on mainnet.
 fn ended_epoch(network: &Network) -> Option<u64> {
     let slot = network.slot_at(u64::try_from(unix_seconds(SystemTime::now())).ok()?)?;
-    let arrived = Slot(slot.0.checked_sub(network.slots_per_epoch() / 16)?);
+    let arrived = Slot(slot.0.checked_sub(network.slots_per_epoch().div_ceil(16))?);
     network.epoch_of(arrived).0.checked_sub(1)
 }

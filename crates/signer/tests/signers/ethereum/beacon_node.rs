@@ -3,10 +3,10 @@
 //! It follows `ethereum/beacon-APIs`, and these habits of clients: Lighthouse (`http_api`, `validator_seen_at_epoch`)
 //! knows the liveness of no epoch before the previous one, counts an aggregate as live, and answers "not live" while it
 //! syncs. Prysm (`rpc/eth/validator`, `rpc/eth/rewards`) refuses an empty list for liveness, and has rewards only two
-//! epochs later.
+//! epochs later. Teku has no reward for a validator that owed nothing. A slot without a block has status 404.
 
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -30,11 +30,15 @@ pub(super) struct View {
     pub(super) attesting: BTreeSet<usize>,
     /// Indices that only aggregate.
     pub(super) aggregating: BTreeSet<usize>,
+    pub(super) slashed: BTreeSet<usize>,
+    /// By index.
+    pub(super) exit_epochs: BTreeMap<usize, u64>,
     pub(super) is_syncing: bool,
     /// The answer to each request for liveness, instead of the true one.
     pub(super) liveness: Option<Value>,
     /// `None`: the fork has no date.
     pub(super) gloas_epoch: Option<u64>,
+    pub(super) heze_epoch: Option<u64>,
     /// The paths of all requests.
     pub(super) asked: Vec<String>,
 }
@@ -97,7 +101,8 @@ impl View {
                 json!({"genesis_time": GENESIS_TIME.to_string(), "genesis_validators_root": self.root})
             }
             ("config", "spec", _) => {
-                json!({"GLOAS_FORK_EPOCH": self.gloas_epoch.unwrap_or(u64::MAX).to_string()})
+                let [gloas, heze] = [self.gloas_epoch, self.heze_epoch].map(|it| it.unwrap_or(u64::MAX).to_string());
+                json!({"FULU_FORK_EPOCH": "5", "EIP7594_FORK_EPOCH": "5", "GLOAS_FORK_EPOCH": gloas, "HEZE_FORK_EPOCH": heze})
             }
             ("node", "syncing", _) => {
                 json!({"head_slot": (epoch_now() * 8).to_string(), "is_syncing": self.is_syncing})
@@ -105,9 +110,12 @@ impl View {
             ("beacon/states/head", "validators", _) => {
                 let ids = texts(&body["ids"])?;
                 let found = self.validators.iter().enumerate().filter(|(_, key)| ids.contains(*key));
-                found
-                    .map(|(index, key)| json!({"index": index.to_string(), "validator": {"pubkey": key}}))
-                    .collect()
+                let row = |(index, key): (usize, &String)| {
+                    let (slashed, exit) = (self.slashed.contains(&index), self.exit_epoch(index).to_string());
+                    let validator = json!({"pubkey": key, "slashed": slashed, "activation_epoch": "0", "exit_epoch": exit});
+                    json!({"index": index.to_string(), "validator": validator})
+                };
+                found.map(row).collect()
             }
             ("validator/liveness", _, Ok(epoch))
                 if epoch.abs_diff(epoch_now()) <= 1 && *body != json!([]) =>
@@ -119,10 +127,26 @@ impl View {
                 self.liveness.clone().unwrap_or(all)
             }
             ("beacon/rewards/attestations", _, Ok(epoch)) if epoch + 2 <= epoch_now() => {
-                let reward = |index: &String| json!({"validator_index": index, "target": if attests(index) { "5000" } else { "-5000" }});
-                json!({"ideal_rewards": [], "total_rewards": texts(body)?.iter().map(reward).collect::<Value>()})
+                let reward = |index: String| {
+                    let gwei = if attests(&index) { "5000" } else { "-5000" };
+                    json!({"validator_index": index, "source": gwei, "target": gwei})
+                };
+                let owing = texts(body)?.into_iter().filter(|it| epoch < self.exit_epoch(it.parse().unwrap()));
+                json!({"ideal_rewards": [], "total_rewards": owing.map(reward).collect::<Value>()})
+            }
+            // The validators 0 to 7 take turns.
+            ("validator/duties/proposer", _, Ok(epoch)) => (0..8)
+                .map(|index| json!({"slot": (epoch * 8 + index).to_string(), "validator_index": index.to_string()}))
+                .collect(),
+            ("beacon/headers", _, Ok(slot)) => {
+                let index = Some((slot % 8).to_string()).filter(|index| attests(index)).ok_or(404_u16)?;
+                json!({"canonical": true, "header": {"message": {"proposer_index": index}}})
             }
             _ => return Err(400),
         })
+    }
+
+    fn exit_epoch(&self, index: usize) -> u64 {
+        self.exit_epochs.get(&index).copied().unwrap_or(u64::MAX)
     }
 }

@@ -115,9 +115,10 @@ async fn in_each_state_but_active_a_key_signs_neither_an_exit_nor_a_vote() {
     }
 }
 
-/// Bug: after one refused proof, Lodestar attested with none of its keys.
+/// Lodestar attests with no key after one refused proof, and registers no key of a batch after one refused
+/// registration.
 #[tokio::test]
-async fn in_each_state_but_active_a_key_signs_only_selection_proofs() {
+async fn in_each_state_but_active_a_key_signs_only_what_clients_need_for_their_other_keys() {
     let world = World::new().await;
     let config = world.enrolled().await;
     one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
@@ -126,7 +127,11 @@ async fn in_each_state_but_active_a_key_signs_only_selection_proofs() {
     for number in 1..KEYS {
         wait_for_exit(&world, &signer, number, 412).await;
         let signed = signed_types(&world, &signer, number).await;
-        assert_eq!(signed, ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF"], "key {number}");
+        assert_eq!(
+            signed,
+            ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF", "VALIDATOR_REGISTRATION"],
+            "key {number}"
+        );
     }
 }
 

@@ -138,3 +138,17 @@ async fn a_signer_without_the_epoch_reports_the_announced_time_of_the_fork() {
     let reported = async || world.guard.shared.inner().reports.get("alpha")?.fork_at;
     assert_eq!(eventually("the report", reported).await, 1_800_974_423, "2027-01-26");
 }
+
+#[tokio::test]
+async fn a_fork_with_a_new_name_is_reported_with_its_time() {
+    let world = World::new().await;
+    let node = node().await;
+    node.view.lock().heze_epoch = Some(900);
+    let _alpha = watching(&world, "alpha", &[&node], "").await;
+
+    let reported = async || {
+        let report = world.guard.shared.inner().reports.get("alpha")?.clone();
+        report.fork_at.filter(|_| report.fork_advice.is_some_and(|it| it.contains("HEZE at epoch 900")))
+    };
+    assert_eq!(eventually("the report", reported).await, 1_700_000_900);
+}

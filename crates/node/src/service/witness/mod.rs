@@ -1,5 +1,7 @@
 //! Takes the reports of witnesses. [`interlock_core::witness`] judges them. A foreign signature can freeze its key.
 
+mod validators;
+
 use crate::audit_wire::hex;
 use crate::health::witnessed::{ChainView, WitnessedKey};
 use crate::service::Shared;
@@ -43,6 +45,10 @@ pub(super) async fn serve(
             call.chain(report).await
         }
         Some(Seen::Live(report)) if report.key_ids.len() <= WITNESSED_MAX => call.live(report).await,
+        Some(Seen::Standings(report)) if report.validators.len() <= WITNESSED_MAX => {
+            call.standings(report).await
+        }
+        Some(Seen::Epoch(report)) if report.validators.len() <= WITNESSED_MAX => call.epoch(report).await,
         _ => Err(Status::invalid_argument(format!(
             "give one report with at most {WITNESSED_MAX} of each part"
         ))),
@@ -87,6 +93,7 @@ impl Call<'_> {
             active: record.state == KeyState::Active,
             starting: record.is_starting,
             gaps: self.fill_gaps(key, report).unwrap_or_default(),
+            ..v1::WitnessResponse::default()
         })
     }
 
