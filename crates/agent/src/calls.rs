@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Call {
-    Renew { call: u64, sent: Moment, fit: bool },
+    Renew { call: u64, sent: Moment, fit: bool, active: Option<Epoch> },
     Acquire { call: u64, expected: Epoch },
     Release { call: u64, epoch: Epoch, limit: Duration },
 }
@@ -50,7 +50,7 @@ pub(crate) async fn serve(caller: Caller, mut calls: UnboundedReceiver<Call>, no
 impl Caller {
     async fn make(&self, call: Call) -> Input {
         match call {
-            Call::Renew { call, sent, fit } => self.renew(call, sent, fit).await,
+            Call::Renew { call, sent, fit, active } => self.renew(call, sent, fit, active).await,
             Call::Acquire { call, expected } => {
                 match self.guard.acquire(self.key, expected, Instant::now() + self.limit).await {
                     AcquireOutcome::Granted { epoch } => Input::Acquired { call, epoch },
@@ -68,13 +68,17 @@ impl Caller {
         }
     }
 
-    async fn renew(&self, call: u64, sent: Moment, fit: bool) -> Input {
+    async fn renew(&self, call: u64, sent: Moment, fit: bool, active: Option<Epoch>) -> Input {
         // A host that can never run the validator must not get the lease.
         let fit = fit && !self.too_short.load(Ordering::Relaxed);
         // Here, the validator node and the signer are the same.
         let health = KeyHealth { fit, node_connected: fit, ..KeyHealth::fresh(self.key) };
-        match self.guard.renew(&health, Instant::now() + self.limit).await {
-            RenewOutcome::Confirmed(renewed) => Input::Renewed { call, sent, seen: self.seen(&renewed) },
+        let (outcome, must_stop) =
+            self.guard.renew_as_agent(&health, active, Instant::now() + self.limit).await;
+        match outcome {
+            RenewOutcome::Confirmed(renewed) => {
+                Input::Renewed { call, sent, seen: self.seen(&renewed, must_stop) }
+            }
             RenewOutcome::Refused { message } | RenewOutcome::Unconfirmed { message } => {
                 tracing::warn!("lease renewal not confirmed: {message}");
                 Input::NotRenewed { call }
@@ -82,7 +86,7 @@ impl Caller {
         }
     }
 
-    fn seen(&self, renewed: &Renewed) -> Seen {
+    fn seen(&self, renewed: &Renewed, must_stop: bool) -> Seen {
         let holder = match (renewed.is_ours, &renewed.holder) {
             (true, _) => SeenHolder::Us,
             (false, Some(_)) => SeenHolder::Another,
@@ -105,6 +109,7 @@ impl Caller {
             // If this host can never run under the lease, it gives the lease back, as for a frozen key.
             active: renewed.active && !self.too_short.load(Ordering::Relaxed),
             lets_run,
+            must_stop,
             silent_after: renewed.silent_after,
         }
     }
@@ -135,7 +140,7 @@ mod tests {
                 silent_after: ttl,
                 runs_for,
             };
-            assert_eq!(caller.seen(&renewed).lets_run, lets_run, "{runs_for:?}");
+            assert_eq!(caller.seen(&renewed, false).lets_run, lets_run, "{runs_for:?}");
         }
     }
 }

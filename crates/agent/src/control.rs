@@ -183,7 +183,10 @@ impl Control {
     fn carry_out(&mut self, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
-                Effect::Renew { call, fit } => self.call(Call::Renew { call, sent: Moment::now(), fit }),
+                Effect::Renew { call, fit } => {
+                    let active = self.machine.active_epoch();
+                    self.call(Call::Renew { call, sent: Moment::now(), fit, active });
+                }
                 Effect::Acquire { call, expected } => self.call(Call::Acquire { call, expected }),
                 Effect::Release { call, epoch, limit } => self.call(Call::Release { call, epoch, limit }),
                 Effect::RunUntil(until) => self.order(&Order::Until(until)),

@@ -4,10 +4,12 @@ use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, argument, check_signers, connect, key_name, read_key, reason};
 use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args};
-use interlock_client::Moved;
+use interlock_client::{Moved, OperatorClient, OperatorError};
+use interlock_core::identity;
 use interlock_proto::v1;
 use interlock_proto::v1::DrainOutcome;
 use serde::Serialize;
+use std::time::Duration;
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("maintenance").conflicts_with_all(["name", "to", "fenced", "holder"])))]
@@ -26,7 +28,8 @@ pub(crate) struct FailoverArgs {
     /// New holder; without it, the best ready standby
     #[arg(long, value_name = "SIGNER")]
     pub(crate) to: Option<String>,
-    /// Move the lease immediately, without a drain; if no standby is ready, to any connected signer of the key
+    /// Move the lease immediately, without a drain; if no standby is ready, to any connected signer of the key.
+    /// The holder of an identity lease must still stop first
     #[arg(long)]
     pub(crate) force: bool,
     /// Identity leases only: how you ensured that the holder cannot sign again. The lease then moves before it
@@ -86,9 +89,25 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         expected_epoch: Some(epoch_of(&key)?),
         fencing_attestation: args.fenced.clone(),
     };
-    let (moved, warnings) = client.failover_with_warnings(request).await?;
+    let (result, warnings) = send(&client, &key, request).await;
     warnings.iter().for_each(|warning| output::note(warning));
+    let moved = result?;
     output::show(args.output, &FailoverView::read(&key, &moved, warnings)?, |view| render(view, &moved))
+}
+
+/// Returns the result of a failover, and its warnings. The holder of an identity lease may need a whole lease to stop.
+pub(crate) async fn send(
+    client: &OperatorClient,
+    key: &v1::Key,
+    request: v1::FailoverRequest,
+) -> (Result<Moved, OperatorError>, Vec<String>) {
+    let stop_limit = match key.lease_ttl_ms {
+        Some(ms) => identity::wait(Duration::from_millis(ms.into())),
+        None => Duration::ZERO,
+    };
+    let mut warnings = Vec::new();
+    let result = client.failover_within(request, stop_limit, &mut warnings).await;
+    (result, warnings)
 }
 
 /// Checks that `expected` still holds the lease. The request names a lease epoch and no signer, so without this check

@@ -1,7 +1,7 @@
 //! `interlock failover --all-from` and `--allow`: the maintenance of a signer.
 
 use crate::error::CliError;
-use crate::failover::{FailoverArgs, epoch_of, holder_of};
+use crate::failover::{FailoverArgs, epoch_of, holder_of, send};
 use crate::operator::{connect, require_none_refused, wrong_argument};
 use crate::output;
 use futures::{StreamExt as _, stream};
@@ -95,10 +95,8 @@ async fn move_lease(client: &OperatorClient, key: &v1::Key, args: &FailoverArgs)
         expected_epoch: epoch_of(key).ok(),
         ..v1::FailoverRequest::default()
     };
-    let notes = match client.failover_with_warnings(request).await {
-        Ok((_, warnings)) => warnings,
-        Err(error) => vec![error.to_string()],
-    };
+    let (result, mut notes) = send(client, key, request).await;
+    notes.extend(result.err().map(|error| error.to_string()));
     for note in notes {
         output::note(&format!("{}: {note}", key.name));
     }

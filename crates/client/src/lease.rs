@@ -93,18 +93,41 @@ impl GuardClient {
     /// Reports that this process is alive, with its health, and reads the lease. A healthy process may get the lease at
     /// any time. The next renewal then reports it.
     pub async fn renew(&self, health: &KeyHealth, deadline: Instant) -> RenewOutcome {
-        let request = v1::RenewRequest {
+        self.send_renewal(self.renewal(health), deadline).await.0
+    }
+
+    /// Like [`Self::renew`], for the agent of an identity lease. Also returns whether it must stop its validator and
+    /// then release the lease. `active`: the lease epoch under which its validator is active.
+    #[doc(hidden)]
+    pub async fn renew_as_agent(
+        &self,
+        health: &KeyHealth,
+        active: Option<Epoch>,
+        deadline: Instant,
+    ) -> (RenewOutcome, bool) {
+        let active_epoch = active.map(|epoch| epoch.0);
+        let request = v1::RenewRequest { takes_stop_orders: true, active_epoch, ..self.renewal(health) };
+        self.send_renewal(request, deadline).await
+    }
+
+    fn renewal(&self, health: &KeyHealth) -> v1::RenewRequest {
+        v1::RenewRequest {
             cluster_id: self.cluster().0.to_vec(),
             key_id: health.key.0.to_vec(),
             incarnation: self.incarnation().0.to_vec(),
             health: Some(health.to_wire(None)),
             certificate_expires_at: self.leader.channels().certificate_expires_at(),
             unreachable_node_ids: self.leader.channels().members.borrow().unreachable_nodes(),
-        };
+            takes_stop_orders: false,
+            active_epoch: None,
+        }
+    }
+
+    async fn send_renewal(&self, request: v1::RenewRequest, deadline: Instant) -> (RenewOutcome, bool) {
         let call = |channel| async { Rpc::new(channel).renew(request.clone()).await };
-        match self.leader.call(self.limits(deadline), call).await {
+        let failure = match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => match self.renewed(&answer) {
-                Ok(renewed) => RenewOutcome::Confirmed(renewed),
+                Ok(renewed) => return (RenewOutcome::Confirmed(renewed), answer.must_stop),
                 Err(error) => {
                     let message = format!("malformed answer from the guard node: {error}");
                     RenewOutcome::Unconfirmed { message }
@@ -116,7 +139,8 @@ impl GuardClient {
             CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
                 RenewOutcome::Unconfirmed { message }
             }
-        }
+        };
+        (failure, false)
     }
 
     fn renewed(&self, answer: &v1::RenewResponse) -> Result<Renewed, ConversionError> {

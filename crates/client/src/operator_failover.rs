@@ -68,14 +68,28 @@ impl OperatorClient {
         &self,
         request: v1::FailoverRequest,
     ) -> Result<(Moved, Vec<String>), OperatorError> {
+        let mut warnings = Vec::new();
+        let moved = self.failover_within(request, Duration::ZERO, &mut warnings).await?;
+        Ok((moved, warnings))
+    }
+
+    /// Like [`Self::failover`], but also waits `stop_limit` for the holder of an identity lease to stop. A refusal
+    /// can have warnings too.
+    #[doc(hidden)]
+    pub async fn failover_within(
+        &self,
+        request: v1::FailoverRequest,
+        stop_limit: Duration,
+        warnings: &mut Vec<String>,
+    ) -> Result<Moved, OperatorError> {
         let repeat = if request.expected_epoch.is_some() { Repeat::Always } else { Repeat::IfNotCommitted };
-        let deadline = Instant::now() + self.patience.max(FAILOVER_PATIENCE);
-        let limits = CallLimits { deadline, attempt_timeout: FAILOVER_TIMEOUT, repeat };
+        let deadline = Instant::now() + self.patience.max(FAILOVER_PATIENCE) + stop_limit;
+        let limits = CallLimits { deadline, attempt_timeout: FAILOVER_TIMEOUT + stop_limit, repeat };
         let call = |channel| async { Rpc::new(channel).failover(request.clone()).await };
         let (response, after_unknown) = answered(self.leader.call(limits, call).await)?;
+        warnings.extend_from_slice(&response.warnings);
         match &response.outcome {
             Some(failover_response::Outcome::Lease(lease)) => moved(&response, lease)
-                .map(|moved| (moved, response.warnings.clone()))
                 .map_err(|error| OperatorError::Unknown { message: format!("malformed answer: {error}") }),
             Some(failover_response::Outcome::NotRunOut(v1::NotRunOut { holder, left_ms })) => {
                 let holder = holder.as_ref().map_or("its holder", |holder| holder.signer.as_str()).to_owned();

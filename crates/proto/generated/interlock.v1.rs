@@ -285,6 +285,10 @@ pub struct Placement {
     /// The ready standbys, the best one first. Then the others.
     #[prost(message, repeated, tag = "2")]
     pub ranking: ::prost::alloc::vec::Vec<RankedStandby>,
+    /// Identity leases only: whether the holder's validator is active and has passed its check. Absent: its agent does
+    /// not say.
+    #[prost(bool, optional, tag = "3")]
+    pub validator_active: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RankedStandby {
@@ -1326,6 +1330,12 @@ pub struct RenewRequest {
     /// The guard nodes that the caller has tried in vain. The leader avoids them as its successors.
     #[prost(fixed64, repeated, tag = "6")]
     pub unreachable_node_ids: ::prost::alloc::vec::Vec<u64>,
+    /// Identity leases only: the caller obeys `must_stop`. Without this, no planned failover can take its lease.
+    #[prost(bool, tag = "7")]
+    pub takes_stop_orders: bool,
+    /// Identity leases only: the lease epoch under which the caller's validator is active and has passed its check.
+    #[prost(uint64, optional, tag = "8")]
+    pub active_epoch: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewResponse {
@@ -1344,6 +1354,10 @@ pub struct RenewResponse {
     /// monotonic clock. Its node has to be dead by then. Absent: this answer lets nobody run.
     #[prost(uint64, optional, tag = "30")]
     pub runs_for_ms: ::core::option::Option<u64>,
+    /// Identity leases only: a planned failover waits. Make the validator passive, check that, and then call Release.
+    /// Renew until then.
+    #[prost(bool, tag = "31")]
+    pub must_stop: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReserveRequest {
@@ -3254,6 +3268,7 @@ pub struct FailoverRequest {
     #[prost(string, optional, tag = "2")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
     /// At once: the holder is not asked to finish, and a candidate will do whose health is not known to be good.
+    /// The holder of an identity lease that may still run is stopped first, as without it.
     #[prost(bool, tag = "3")]
     pub force: bool,
     #[prost(string, tag = "4")]
@@ -3283,7 +3298,7 @@ pub struct FailoverResponse {
     /// It was so already: the signer asked for holds the lease, or an earlier attempt of the same request had moved it.
     #[prost(bool, tag = "7")]
     pub already: bool,
-    /// What the operator should know about the new holder.
+    /// What the operator should know about the new holder. With not_run_out: why the holder was not stopped.
     #[prost(string, repeated, tag = "8")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(oneof = "failover_response::Outcome", tags = "1, 2, 30")]
@@ -3301,7 +3316,7 @@ pub mod failover_response {
         NotRunOut(super::NotRunOut),
     }
 }
-/// The holder of an identity lease may be running. Nothing was changed.
+/// The holder of an identity lease may be running. The lease has not moved.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NotRunOut {
     #[prost(message, optional, tag = "1")]
@@ -3903,7 +3918,8 @@ pub enum DrainOutcome {
     NotAsked = 1,
     /// It finished its height.
     Finished = 2,
-    /// It finished its height and gave the lease back, with what it had signed inside its window.
+    /// It finished its height and gave the lease back, with what it had signed inside its window. For an identity lease:
+    /// it made its validator passive, checked that, and gave the lease back.
     GaveBack = 3,
     /// It had no session with the leader, or lost it meanwhile.
     Gone = 4,

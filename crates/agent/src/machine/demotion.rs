@@ -8,6 +8,17 @@ use std::time::Duration;
 impl Machine {
     pub(super) fn demote(&mut self, now: Moment, why: Why, effects: &mut Vec<Effect>) {
         self.pause_before_gain(now, why);
+        self.make_passive(now, why, effects);
+    }
+
+    /// The leader keeps the free lease for the next holder, so this host needs no pause. If the next holder fails,
+    /// this one can take over at once.
+    pub(super) fn obey_stop_order(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        self.pause = Duration::ZERO;
+        self.make_passive(now, Why::StepDown, effects);
+    }
+
+    fn make_passive(&mut self, now: Moment, why: Why, effects: &mut Vec<Effect>) {
         let epoch = self.lease.map_or(Epoch(0), |lease| lease.epoch);
         match self.settings.limits.on_lose {
             Some(limit) => {

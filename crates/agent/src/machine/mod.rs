@@ -64,7 +64,7 @@ pub struct Machine {
     /// Pause after it ended without an order. It doubles each time.
     process_pause: Duration,
     process_not_before: Moment,
-    /// The last result of the check hook in this standby period.
+    /// The last result of the check hook, in this standby period or under this lease.
     fit: bool,
     check_at: Moment,
     /// When an active validator is demoted, unless a check succeeds before.
@@ -134,6 +134,11 @@ impl Machine {
 
     pub fn epoch(&self) -> Option<Epoch> {
         self.lease.map(|lease| lease.epoch)
+    }
+
+    /// The lease epoch under which the validator runs and has passed its check.
+    pub fn active_epoch(&self) -> Option<Epoch> {
+        self.epoch().filter(|_| self.runs_as_holder() && self.fit)
     }
 
     /// When SIGKILL is due; `None` unless the validator may be active under a lease.
@@ -316,6 +321,9 @@ impl Machine {
         }
         if !seen.active && !matches!(self.state, State::Demoting { .. }) {
             self.demote(now, Why::Inactive, effects);
+        }
+        if seen.must_stop && !matches!(self.state, State::Demoting { .. }) {
+            self.obey_stop_order(now, effects);
         }
     }
 }

@@ -56,7 +56,7 @@ impl Machine {
             SeenHolder::Us => {
                 self.lease = Some(Lease { epoch: seen.epoch, sent });
                 let given_back = self.given_back.is_some_and(|epoch| seen.epoch <= epoch);
-                if !eligible || given_back {
+                if !eligible || given_back || seen.must_stop {
                     self.release(now, effects);
                 } else if !seen.lets_run || now >= self.settings.timeline.demote_at(sent) {
                     // This renewal does not allow the validator to run, or its answer was late. The next one may.
@@ -96,6 +96,7 @@ impl Machine {
     pub(super) fn activate(&mut self, epoch: Epoch, now: Moment, effects: &mut Vec<Effect>) {
         self.state = State::Active;
         self.active_since = Some(now);
+        self.fit = self.settings.limits.health.is_none();
         self.check_at = now;
         self.unhealthy_at =
             self.settings.limits.health.map_or(Moment::NEVER, |limits| now.plus(limits.start));
@@ -122,7 +123,7 @@ impl Machine {
         (wanted && !self.stopping).then_some(self.check_at)
     }
 
-    fn runs_as_holder(&self) -> bool {
+    pub(super) fn runs_as_holder(&self) -> bool {
         self.state == State::Active && self.process == Process::Up
     }
 

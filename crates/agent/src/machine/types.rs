@@ -103,7 +103,7 @@ pub enum Why {
     Ended,
     /// The watchdog process died or does not answer.
     WatchdogLost,
-    /// An operator asked this host to step down.
+    /// An operator or the guard cluster asked this host to step down.
     StepDown,
     Stop,
     /// The lease was given back.
@@ -140,6 +140,8 @@ pub struct Seen {
     pub active: bool,
     /// The guard cluster allows the holder to run for the full time to live, counted from when the renewal was sent.
     pub lets_run: bool,
+    /// A planned failover waits until the holder has made its validator passive, and has given the lease back.
+    pub must_stop: bool,
     /// After this time without a renewal, a signer counts as unreachable and cannot get the lease.
     pub silent_after: Duration,
 }

@@ -5,7 +5,7 @@
 mod watch;
 
 use crate::error::{CliError, codes};
-use crate::failover::{drain_name, drain_text, epoch_of, holder_of};
+use crate::failover::{drain_name, drain_text, epoch_of, holder_of, send};
 use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
 use crate::output::{self, OutputFormat, cell, table};
 use clap::Args;
@@ -13,11 +13,14 @@ use interlock_client::{Moved, OperatorClient, OperatorError};
 use interlock_proto::v1::{self, DrainOutcome};
 use serde::Serialize;
 use std::time::{Duration, Instant};
-use watch::{Timing, Watcher};
+use watch::{Timing, Watcher, until_active};
 
 /// How long to retry the failover back: the first signer must learn of the new height before it can take the lease.
 const BACK_PATIENCE: Duration = Duration::from_secs(10);
 const BACK_PAUSE: Duration = Duration::from_millis(200);
+const APPROVAL_WAIT: Duration = Duration::from_secs(15);
+/// A validator may have to start, and the node of the old host may have to catch up.
+const VALIDATOR_WAIT: Duration = Duration::from_mins(5);
 
 /// The failovers of a drill have this reason, or end with that mark. The log keeps them, so they must never change.
 pub(crate) const DEFAULT_REASON: &str = "drill";
@@ -36,9 +39,10 @@ pub(crate) struct DrillArgs {
     /// Reason, for the audit trail
     #[arg(long, default_value = DEFAULT_REASON)]
     pub(crate) reason: String,
-    /// Longest wait for the first approval of each new holder; 0: no wait
-    #[arg(long, value_name = "SECONDS", default_value_t = 15, value_parser = clap::value_parser!(u64).range(0..=3600))]
-    pub(crate) wait: u64,
+    /// Longest wait for the first approval of each new holder, or for its active validator; 0: no wait. Default: 15,
+    /// and 300 for an identity lease
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3600))]
+    pub(crate) wait: Option<u64>,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }
@@ -67,6 +71,8 @@ struct OneFailoverView {
     seen: Timing,
     /// Heights between the two; null while one of them is not known.
     heights_missed: Option<u64>,
+    /// Identity leases only: from the grant until the agent reported an active validator.
+    active_ms: Option<u64>,
     #[serde(skip)]
     problem: Option<String>,
 }
@@ -91,6 +97,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     let key_id = interlock_proto::key_id(&key.key_id)?.to_string();
     let (key_name, ok) = (args.name.clone(), problems.is_empty());
     let view = DrillView { key: args.name.clone(), key_name, key_id, there, back, ok };
+    let render = if drill.has_identity_lease() { render_identity } else { render };
     output::show(args.output, &view, render)?;
     let failed = || CliError::new(&codes::DRILL_FAILED, format!("the drill failed: {}", problems.join("; ")));
     if ok { Ok(()) } else { Err(failed()) }
@@ -108,7 +115,16 @@ struct Drill<'a> {
 }
 
 impl Drill<'_> {
-    /// Makes one planned failover, and waits for the first approval of the new holder.
+    fn has_identity_lease(&self) -> bool {
+        self.key.lease_ttl_ms.is_some()
+    }
+
+    fn patience(&self) -> Duration {
+        let default = if self.has_identity_lease() { VALIDATOR_WAIT } else { APPROVAL_WAIT };
+        self.args.wait.map_or(default, Duration::from_secs)
+    }
+
+    /// Makes one planned failover, and waits for the first approval of the new holder, or for its active validator.
     async fn fail_over_once(
         &self,
         from: &str,
@@ -126,7 +142,9 @@ impl Drill<'_> {
             expected_epoch: Some(epoch),
             ..Default::default()
         };
-        let moved = self.client.failover(request).await?;
+        let (result, warnings) = send(self.client, self.key, request).await;
+        // After a success, they are about a move that the drill undoes.
+        let moved = result.inspect_err(|_| warnings.iter().for_each(|warning| output::note(warning)))?;
         output::note(&format!(
             "{} holds the lease of {} (lease epoch {}); {from} {}",
             moved.holder.signer,
@@ -134,18 +152,36 @@ impl Drill<'_> {
             moved.epoch,
             drain_text(&moved)
         ));
-        let patience = Duration::from_secs(self.args.wait);
-        let seen = watcher.first_approval(&moved.holder, moved.epoch, patience).await;
-        Ok(OneFailoverView::read(from, &moved, seen, self.args.wait > 0))
+        let patience = self.patience();
+        if !self.has_identity_lease() {
+            let seen = watcher.first_approval(&moved.holder, moved.epoch, patience).await;
+            return Ok(OneFailoverView::read(from, &moved, seen, !patience.is_zero()));
+        }
+
+        let mut view = OneFailoverView::read(from, &moved, Ok(Timing::default()), false);
+        if !patience.is_zero() {
+            match until_active(self.client, &self.args.name, moved.epoch, patience).await {
+                Ok(ms) => view.active_ms = Some(ms),
+                Err(problem) => view.problem = Some(format!("{} got the lease, but {problem}", view.to)),
+            }
+        }
+        Ok(view)
     }
 
     /// Retries the failover back for a while. A refused attempt changes nothing.
     async fn fail_back(&self, from: &str, home: &str, epoch: u64) -> Result<OneFailoverView, CliError> {
-        let deadline = Instant::now() + BACK_PATIENCE;
+        let mut deadline = Instant::now() + BACK_PATIENCE;
+        if self.has_identity_lease() {
+            deadline += self.patience();
+        }
+        let mut last_message = String::new();
         loop {
             match self.fail_over_once(from, Some(home.to_owned()), epoch).await {
                 Err(CliError::Operator(OperatorError::Invalid { message })) if Instant::now() < deadline => {
-                    output::note(&format!("not back yet; retrying: {message}"));
+                    if message != last_message {
+                        output::note(&format!("not back yet; retrying: {message}"));
+                    }
+                    last_message = message;
                     tokio::time::sleep(BACK_PAUSE).await;
                 }
                 other => return other,
@@ -217,6 +253,7 @@ impl OneFailoverView {
             grant_ms: moved.grant_ms,
             seen,
             heights_missed: missed,
+            active_ms: None,
             problem,
         }
     }
@@ -238,6 +275,21 @@ fn render(view: &DrillView) -> String {
     });
     let head = ["FROM", "TO", "EPOCH", "DRAIN MS", "GRANT MS", "APPROVAL MS", "LAST", "FIRST", "MISSED"];
     table(head, rows)
+}
+
+/// An identity lease has no approvals and no heights.
+fn render_identity(view: &DrillView) -> String {
+    let rows = [Some(&view.there), view.back.as_ref()].into_iter().flatten().map(|failover| {
+        [
+            failover.from.clone(),
+            failover.to.clone(),
+            failover.epoch.to_string(),
+            cell(failover.drain_ms),
+            cell(failover.grant_ms),
+            cell(failover.active_ms),
+        ]
+    });
+    table(["FROM", "TO", "EPOCH", "STOP MS", "GRANT MS", "ACTIVE MS"], rows)
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! Reads the audit trail of one guard node. Finds the last approval of a key before its lease moved, and the first one
-//! after it.
+//! after it. An identity lease has no approvals, so there the report of its agent counts.
 
 use crate::audit::source::Source;
 use crate::error::CliError;
+use crate::operator::read_key;
 use interlock_client::OperatorClient;
 use interlock_core::{Action, Epoch, Holder, LogPosition, Verdict};
 use interlock_node::StoredRecord;
-use interlock_proto::v1;
+use interlock_proto::{millis, v1};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 
@@ -65,6 +66,32 @@ impl<'a> Watcher<'a> {
                 tokio::time::sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// Waits until the agent with this identity lease reports an active validator. Returns the time in ms, or the problem.
+pub(crate) async fn until_active(
+    client: &OperatorClient,
+    name: &str,
+    epoch: Epoch,
+    patience: Duration,
+) -> Result<u64, String> {
+    let granted_at = Instant::now();
+    loop {
+        let key = read_key(client, name).await.map_err(|error| format!("its state is unknown: {error}"))?;
+        if !matches!(key.lease, Some(lease) if lease.epoch == epoch.0 && lease.holder.is_some()) {
+            return Err("lost it before its validator was active: see the log of its agent".to_owned());
+        }
+
+        let problem = match key.placement.and_then(|placement| placement.validator_active) {
+            Some(true) => return Ok(millis(granted_at.elapsed())),
+            Some(false) => "its validator was not active within --wait: see the log of its agent",
+            None => "its agent did not report: it is unreachable, or too old (upgrade it)",
+        };
+        if granted_at.elapsed() >= patience {
+            return Err(problem.to_owned());
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

@@ -28,6 +28,50 @@ fn a_host_that_steps_down_stands_by_and_takes_over_again() {
 }
 
 #[test]
+fn failover_drill_and_maintenance_stop_the_old_host_before_the_new_one_starts() {
+    for setup in [run_mode(), identity_mode()] {
+        let world = World::start(1);
+        let run =
+            |line: &str| world.try_run(&format!("{line} --config operator.toml --reason test --output json"));
+        let until_ready = |name: &str| {
+            let show = |world: &World| world.run("key show val --config operator.toml");
+            world.wait("a ready standby", |world| show(world).contains(&format!("{name} is ready")));
+        };
+        let alpha = world.host("alpha", &setup);
+        world.wait_until_signs("alpha");
+        assert!(run("failover val --force").unwrap_err().contains("no standby is ready"));
+        assert!(!alpha.log().contains("step_down"), "{}", alpha.log());
+
+        let _beta = world.host("beta", &setup);
+        until_ready("beta");
+        assert!(run("failover val --to beta").unwrap().contains("gave-back"));
+        world.moved_to("beta");
+
+        until_ready("alpha");
+        let drill: serde_json::Value = serde_json::from_str(&run("drill val").unwrap()).unwrap();
+        assert!(drill["there"]["active_ms"].is_u64() && drill["back"]["active_ms"].is_u64(), "{drill}");
+
+        until_ready("alpha");
+        run("failover --all-from beta").unwrap();
+        world.moved_to("alpha");
+    }
+}
+
+#[test]
+fn a_drill_fails_if_the_validator_of_the_standby_does_not_become_active() {
+    let world = World::start(1);
+    let _alpha = world.host("alpha", &run_mode());
+    world.wait_until_signs("alpha");
+    let mut broken = run_mode();
+    broken.sections += "[hooks.on_gain]\ncommand = [\"false\"]\n";
+    let _beta = world.host("beta", &broken);
+    world.wait("beta", |world| world.run("key show val --config operator.toml").contains("beta is ready"));
+    let error = world.try_run("drill val --config operator.toml").unwrap_err();
+    assert!(error.contains("beta got the lease, but lost it before its validator was active"), "{error}");
+    world.moved_to("alpha");
+}
+
+#[test]
 fn a_frozen_key_is_active_nowhere() {
     let world = World::start(1);
     let (alpha, _beta) = world.pair(&identity_mode());

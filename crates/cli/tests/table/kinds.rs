@@ -131,10 +131,8 @@ pub(crate) enum Outcome {
 pub(crate) fn outcome(kind: Kind, mode: Mode, event: Event) -> Outcome {
     let abrupt = if mode == Mode::Window { Outcome::Skips } else { Outcome::Signs };
     let drained = if kind == Kind::Grpc { abrupt } else { Outcome::Signs };
-    let has_movable_lease = mode != Mode::Shared && kind != Kind::Identity;
     match event {
-        Event::PlannedFailover | Event::ForcedFailover if !has_movable_lease => Outcome::Refused,
-        Event::Maintenance if kind == Kind::Identity => Outcome::Refused,
+        Event::PlannedFailover | Event::ForcedFailover if mode == Mode::Shared => Outcome::Refused,
         Event::Reload if matches!(kind, Kind::Library | Kind::Grpc) => Outcome::Absent,
         Event::ExportImport if kind == Kind::Identity => Outcome::Absent,
         Event::Upgrade | Event::PlannedFailover | Event::Maintenance | Event::Reload => drained,

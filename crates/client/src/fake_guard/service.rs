@@ -266,6 +266,7 @@ impl Guard for Service {
                 .filter(|_| matches!(record.state, KeyState::Active))
                 .and(record.policy.lease_ttl_ms)
                 .map(u64::from),
+            must_stop: false,
         }))
     }
 

@@ -267,8 +267,14 @@ async fn a_lost_answer_about_a_lease_or_a_window_stays_unknown() {
 async fn a_renewal_lets_only_the_holder_run() {
     let (nodes, guard) = world().await;
     let renew = async |lease, active| {
-        let answer =
-            v1::RenewResponse { lease, active, log_index: 9, silent_after_ms: 500, runs_for_ms: Some(6_000) };
+        let answer = v1::RenewResponse {
+            lease,
+            active,
+            log_index: 9,
+            silent_after_ms: 500,
+            runs_for_ms: Some(6_000),
+            must_stop: false,
+        };
         nodes.in_turn::<v1::RenewRequest, _>("Renew", vec![Ok(answer)]);
         guard.renew(&KeyHealth::fresh(KEY), deadline()).await
     };

@@ -3,10 +3,14 @@
 //! This data is in the leader's memory, only during the failover. In that time the failure detector ignores the key,
 //! because a holder that returns its lease looks like a dead one. A drain only makes a failover smoother. The failover
 //! is safe at any time, whatever the holder answers.
+//!
+//! An agent has no stream, so it finds its order in the answer to a renewal. Its drain ends only with its release. An
+//! order is no fence: without the release, the proposer still waits for the end of the identity lease.
 
 use crate::failover::attention::Attention;
 use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use interlock_host::Mutex;
+use interlock_planner::lease::Facts;
 use interlock_planner::times::{DRAIN, TICK};
 use interlock_proto::v1::DrainOutcome;
 use interlock_store::StateHandle;
@@ -78,6 +82,19 @@ impl Drains {
         !self.table.lock().is_empty()
     }
 
+    pub(crate) fn is_moving(&self, key: KeyId) -> bool {
+        self.table.lock().contains_key(&key)
+    }
+
+    /// Whether this agent must stop its validator now. It gets the order only while the next holder is ready.
+    pub(crate) fn must_stop(&self, facts: &Facts<'_>, agent: &Holder) -> bool {
+        let table = self.table.lock();
+        let Some(PlannedMove { to, asked: Some((asked, epoch, _)), .. }) = table.get(&facts.key) else {
+            return false;
+        };
+        (asked, *epoch) == (agent, facts.record.epoch) && facts.can_stop_holder() && facts.is_ready(to)
+    }
+
     /// Removes the keys whose leases are being drained, and plans a check for later. A holder that returns its
     /// lease during a drain is not dead.
     pub(super) fn skip_moving(&self, keys: &mut Vec<KeyId>, attention: &mut Attention, now: Instant) {
@@ -131,17 +148,37 @@ impl Moving {
         limit: Duration,
         gave_back: impl Future<Output = ()>,
     ) -> DrainOutcome {
-        let (answer, mut heard) = watch::channel(None);
-        if let Some(planned) = self.drains.table.lock().get_mut(&self.key) {
-            planned.asked = Some((holder.clone(), epoch, answer));
-        }
-
+        let mut heard = self.ask(holder, epoch);
         tokio::select! {
             // The sender exists until the planned failover ends, which is after this wait.
             _ = heard.changed() => heard.borrow().unwrap_or(DrainOutcome::Gone),
             () = gave_back => DrainOutcome::GaveBack,
             outcome = self.keep_ordering(holder, epoch, limit) => outcome,
         }
+    }
+
+    /// Asks an agent to stop its validator. Waits for `gave_back`, or for the end of the time limit.
+    pub(crate) async fn stop(
+        &self,
+        holder: &Holder,
+        epoch: Epoch,
+        limit: Duration,
+        gave_back: impl Future<Output = ()>,
+    ) -> DrainOutcome {
+        self.ask(holder, epoch);
+        match tokio::time::timeout(limit, gave_back).await {
+            Ok(()) => DrainOutcome::GaveBack,
+            Err(_) => DrainOutcome::TimedOut,
+        }
+    }
+
+    /// Records which holder must drain. Returns the channel for its answer.
+    pub(super) fn ask(&self, holder: &Holder, epoch: Epoch) -> watch::Receiver<Option<DrainOutcome>> {
+        let (answer, heard) = watch::channel(None);
+        if let Some(planned) = self.drains.table.lock().get_mut(&self.key) {
+            planned.asked = Some((holder.clone(), epoch, answer));
+        }
+        heard
     }
 
     /// Each order is short, so that the holder soon signs again if this leader dies.

@@ -1,13 +1,15 @@
 //! The driver carries out the decisions of the failure detector. The test chooses the time of each tick.
 
 use super::*;
-use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
+use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, reason, report, set_paused};
 use crate::proposer::{ProposeError, not_proposed};
 use crate::sessions::KeyReport;
+use crate::test_nodes::eventually;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, KeyId, KeyState, Policy};
 use interlock_planner::leader::HeardKeys;
 use interlock_planner::lease::Move;
+use interlock_planner::times::PROBATION;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -148,6 +150,30 @@ async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
     node.connect(&holder("alpha", 1), &keys[..1_090], report(None));
     node.connect(&holder("beta", 1), &keys[1_000..], KeyReport { fit: false, ..report(None) });
     assert_eq!(node.surveyor.heard_keys().await, HeardKeys { of_signers: 1_090, of_agents: 0 });
+}
+
+#[tokio::test]
+async fn the_return_to_a_primary_does_not_wait_for_the_end_of_an_identity_lease() {
+    let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
+    let key = node.add_keys(1, Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await[0];
+    node.apply(key, acquire(&alpha)).await;
+    let (expected_version, signer) = (node.record(key).version, Some(beta.signer.clone()));
+    node.apply(key, Action::SetPrimary { expected_version, signer, reason: reason("wish") }).await;
+
+    let ((mut running, mut results), start) = (running(&node), Instant::now());
+    for now in [start, start + PROBATION] {
+        for agent in [&alpha, &beta] {
+            node.sessions.renewed(agent, Some(&KeyReport { key, ..report(None) }), now).unwrap();
+            node.sessions.agent_reported(agent, None);
+        }
+        running.tick(now).await;
+    }
+    eventually("the order to stop", async || node.executor.must_stop(key, &alpha).then_some(())).await;
+    assert_eq!(node.record(key).holder.as_ref(), Some(&alpha));
+
+    node.apply(key, Action::Release { holder: alpha, epoch: Epoch(1), give_back: None }).await;
+    next(&mut results).await;
+    assert_eq!(node.record(key).holder, Some(beta));
 }
 
 /// An agent calls only the leader. If a trial counted its key, no voter could replace a slow leader.

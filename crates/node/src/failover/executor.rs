@@ -8,8 +8,9 @@ use crate::failover::signer_health::LeaseMove;
 use crate::failover::{Findings, View};
 use crate::proposer::{Proposer, not_proposed};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
-use interlock_core::{Command, Grounds, KeyId, KeyRecord};
+use interlock_core::{Command, Grounds, Holder, KeyId, KeyRecord};
 use interlock_planner::lease::Drain;
+use interlock_planner::times::TICK;
 use interlock_proto::millis;
 use interlock_proto::v1::DrainOutcome;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ impl Executor {
         })
     }
 
-    /// Lets the holder finish its height. `None`: there is no holder, or it has no stream on which it could be asked.
+    /// Lets the holder finish its height, or stop its validator. `None`: there is no holder, or it cannot be asked.
     pub(crate) async fn drain(
         &self,
         moving: &Moving,
@@ -52,13 +53,36 @@ impl Executor {
         });
 
         let gave_back = given_back(&self.cluster.state, key, holder);
+        let is_agent = self.view(|view| view.facts(key, record).can_stop_holder());
         let drained = match has_stream {
+            _ if is_agent => moving.stop(holder, record.epoch, limit, gave_back).await,
             Some(true) => moving.drain(holder, record.epoch, limit, gave_back).await,
             Some(false) => return None,
             None => DrainOutcome::Gone,
         };
         info!(key = %record.name, %holder, ?drained, ms = millis(started.elapsed()), "holder asked to finish");
         Some((drained, started.elapsed()))
+    }
+
+    /// Whether a planned failover waits for this agent to stop its validator.
+    pub(crate) fn must_stop(&self, key: KeyId, agent: &Holder) -> bool {
+        if !self.drains.is_moving(key) {
+            return false;
+        }
+        let Some(record) = self.record(key) else { return false };
+        self.view(|view| self.drains.must_stop(&view.facts(key, &record), agent))
+    }
+
+    /// Waits while a planned failover grants a lease that its holder has returned. Otherwise the fastest process
+    /// would take the lease, and not the chosen one. This lasts for one commit.
+    pub(crate) async fn wait_for_planned_grant(&self, key: KeyId) {
+        while self.drains.is_moving(key) && matches!(self.record(key), Some(it) if it.holder.is_none()) {
+            tokio::time::sleep(TICK).await;
+        }
+    }
+
+    fn record(&self, key: KeyId) -> Option<KeyRecord> {
+        self.cluster.state.read(|applied| applied.state.key(key).cloned())
     }
 
     pub(super) async fn drain_and_grant(&self, lease_move: LeaseMove, drain: Drain) -> Event {
@@ -81,11 +105,10 @@ impl Executor {
 
     /// `None`: the lease has moved, automatic failover is paused, or the standby is no longer ready.
     fn record_if_possible(&self, LeaseMove { key, epoch, step, .. }: &LeaseMove) -> Option<KeyRecord> {
-        let record = self.cluster.state.read(|applied| applied.state.key(*key).cloned())?;
+        let record = self.record(*key)?;
         let is_possible = self.view(|view| {
             let facts = view.facts(*key, &record);
-            !facts.is_paused
-                && matches!(facts.ready_process(&step.to.signer), Some(ready) if *ready.id == step.to)
+            !facts.is_paused && facts.is_ready(&step.to)
         });
         (is_possible && record.epoch == *epoch).then_some(record)
     }

@@ -221,14 +221,16 @@ impl Detector {
         now: Instant,
     ) {
         for (number, lease_move) in std::mem::take(&mut checked.lease_moves).into_iter().enumerate() {
-            let may_move = self.may_move(input, lease_move.key, lease_move.step.cause, now);
+            // After its drain, an identity lease is free. So it need not expire.
+            let identity = input.identity.filter(|_| lease_move.step.drain.is_none());
+            let may_move = self.may_move(input, identity, lease_move.key, lease_move.step.cause, now);
             checked.lease_moves.extend(may_move.then_some(lease_move));
             give_way(number).await;
         }
         for (number, stuck) in std::mem::take(&mut checked.stuck_keys).into_iter().enumerate() {
             // A shared key has no lease, so a pause does not matter.
-            let needs_alarm =
-                stuck.cause == Cause::NoSigner || self.may_move(input, stuck.key, stuck.cause, now);
+            let needs_alarm = stuck.cause == Cause::NoSigner
+                || self.may_move(input, input.identity, stuck.key, stuck.cause, now);
             checked.stuck_keys.extend(needs_alarm.then_some(stuck));
             give_way(number).await;
         }
@@ -238,6 +240,7 @@ impl Detector {
     fn may_move<S: ReadState>(
         &mut self,
         input: &TickInput<'_, S>,
+        identity: Option<&IdentityLeases>,
         key: KeyId,
         cause: Cause,
         now: Instant,
@@ -249,7 +252,7 @@ impl Detector {
             Some((record, paused))
         });
         let blocked = with_pause.filter(|(record, paused)| {
-            self.blocked_moves.blocks((key, record), paused.clone(), input.identity, (cause, now))
+            self.blocked_moves.blocks((key, record), paused.clone(), identity, (cause, now))
         });
         match &blocked {
             Some((_, Some(why))) => {

@@ -41,6 +41,7 @@ impl<'a> View<'a> {
             heard_at: session.quiet_since().min(self.now).max(session.heard_at),
             closed_at: session.closed_at,
             takes_trials: session.report.takes_trials,
+            takes_stop_orders: session.takes_stop_orders,
             health: session.keys.get(&key),
         });
         Facts {

@@ -62,9 +62,8 @@ pub(super) fn refuse_if_unexpired(
     shared: &Shared,
     key: KeyId,
     record: &KeyRecord,
-    grounds: Option<&Grounds>,
 ) -> Option<v1::failover_response::Outcome> {
-    let (holder, left) = shared.proposer.identity().may_run(key, record, grounds)?;
+    let (holder, left) = shared.proposer.identity().may_run(key, record, None)?;
     let left_ms = millis(left).saturating_add(1);
     let refused = v1::NotRunOut { holder: Some(holder_to_wire(&holder)), left_ms };
     Some(v1::failover_response::Outcome::NotRunOut(refused))

@@ -13,16 +13,30 @@ use tonic::Status;
 const OTHER_KEYS_NAMED: usize = 3;
 
 /// The new holder: the requested signer, or else the best standby. With `force`, any connected signer of the
-/// key qualifies.
+/// key qualifies, unless the holder of an identity lease would be stopped for it.
 pub(super) fn choose(
     shared: &Shared,
     request: &v1::FailoverRequest,
     key: KeyId,
     record: &KeyRecord,
+    needs_stop: bool,
 ) -> Result<Holder, Status> {
     let named = request.to.as_deref().map(SignerId::parse).transpose().map_err(invalid)?;
     with_choice(shared, (key, record), request.force, |choice| {
-        named.map_or_else(|| choice.best(), |signer| choice.named(&signer))
+        named.map_or_else(|| choice.best(needs_stop), |signer| choice.named(&signer, needs_stop))
+    })
+}
+
+/// Why the holder of an identity lease cannot be asked to stop, with the remedy. `None`: it can.
+pub(super) fn why_not_stoppable(shared: &Shared, key: KeyId, record: &KeyRecord) -> Option<String> {
+    let signer = &record.holder.as_ref()?.signer;
+    with_choice(shared, (key, record), false, |Choice { facts, .. }| match facts.holder() {
+        _ if facts.can_stop_holder() => None,
+        Some(holder) if facts.is_live(holder) => Some(format!(
+            "the agent of {signer} is too old to take an order to stop: upgrade it, or run \
+             `systemctl kill -s USR1 --kill-whom=main interlock-agent` on its host"
+        )),
+        _ => Some(format!("{signer} is unreachable, so it cannot confirm a stop")),
     })
 }
 
@@ -43,7 +57,8 @@ pub(super) fn holds_already(
     })
 }
 
-/// Fails if the chosen process no longer has an open session.
+/// Fails if the chosen process no longer has an open session. An agent must still be ready: if it is dead, a grant
+/// would stop the key until that lease expires.
 pub(super) fn check_still_there(
     shared: &Shared,
     key: KeyId,
@@ -51,12 +66,18 @@ pub(super) fn check_still_there(
     to: &Holder,
 ) -> Result<(), Status> {
     with_choice(shared, (key, record), false, |choice| {
-        if choice.view.sessions.get(to).is_some_and(|session| session.closed_at.is_none()) {
+        let is_open = choice.view.sessions.get(to).is_some_and(|session| session.closed_at.is_none());
+        let (is_there, result) = if choice.facts.has_identity_lease() {
+            (choice.facts.is_ready(to), "if the old holder has stopped, any ready host takes the lease")
+        } else {
+            (is_open, "the lease did not move")
+        };
+        if is_there {
             return Ok(());
         }
         let state = choice.signer_state(&to.signer);
         Err(Status::failed_precondition(format!(
-            "the new holder became unavailable during the drain: {state}; the lease did not move"
+            "the new holder became unavailable during the drain: {state}; {result}"
         )))
     })
 }
@@ -100,8 +121,11 @@ pub(super) fn placement(shared: &Shared, key: KeyId, record: &KeyRecord) -> Opti
             }
         }
 
+        let session = record.holder.as_ref().and_then(|holder| choice.view.sessions.get(holder));
+        let reporting = session.filter(|_| choice.facts.can_stop_holder());
+        let validator_active = reporting.map(|session| session.active_epoch == Some(record.epoch));
         let decision = plan(&choice.facts, &choice.memory).decision.explain(&choice.facts);
-        Some(v1::Placement { decision: format!("the lease {decision}"), ranking })
+        Some(v1::Placement { decision: format!("the lease {decision}"), ranking, validator_active })
     })
 }
 
@@ -145,20 +169,20 @@ impl Choice<'_> {
         Ok(standby.process.clone())
     }
 
-    fn best(&self) -> Result<Holder, Status> {
+    fn best(&self, needs_stop: bool) -> Result<Holder, Status> {
         if let Some(best) = self.ranking().first() {
             return self.accept(best);
         }
 
         let connected = || self.record.signers.iter().find_map(|signer| self.connected(signer));
-        self.force.then(connected).flatten().ok_or_else(|| {
+        (self.force && !needs_stop).then(connected).flatten().ok_or_else(|| {
             let states: Vec<_> = self.record.signers.iter().map(|signer| self.signer_state(signer)).collect();
             let (name, states) = (&self.record.name, states.join("; "));
             Status::failed_precondition(format!("no standby is ready for key {name}: {states}"))
         })
     }
 
-    fn named(&self, signer: &SignerId) -> Result<Holder, Status> {
+    fn named(&self, signer: &SignerId, needs_stop: bool) -> Result<Holder, Status> {
         let refused = |message: String| Err(Status::failed_precondition(message));
         let name = &self.record.name;
         if !self.record.is_registered(signer) {
@@ -169,6 +193,7 @@ impl Choice<'_> {
             return self.accept(standby);
         }
         match self.connected(signer) {
+            Some(_) if needs_stop => refused(self.signer_state(signer)),
             Some(holder) if self.force => Ok(holder),
             None if self.record.holder.as_ref().is_some_and(|holder| holder.signer == *signer) => {
                 refused(format!("{signer} holds the lease, but is unreachable (start it)"))
@@ -212,6 +237,9 @@ impl Choice<'_> {
         if self.view.is_silent(session) {
             let silent = self.view.now.saturating_duration_since(session.heard_at);
             return format!("but was unreachable for {} ms", silent.as_millis());
+        }
+        if !health.fit && self.facts.has_identity_lease() {
+            return "but is not ready: see the log of its agent".to_owned();
         }
         if !health.fit {
             return "but is not healthy: see `interlock status`".to_owned();

@@ -2,7 +2,8 @@
 
 use super::candidates::{check_still_there, placement};
 use super::failover::failover;
-use crate::failover::testing::{acquire, freeze, holder, reason, report};
+use super::unary;
+use crate::failover::testing::{CLUSTER, acquire, command, freeze, holder, reason, report};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, Holder, KeyId, Policy};
@@ -129,6 +130,83 @@ async fn only_a_complete_attestation_takes_an_identity_lease_before_its_time() {
     assert_eq!(node.record(key).holder, Some(alpha));
     let moved = ask(&node, fenced("power off", Some(1))).await.unwrap();
     assert_eq!((moved.drain(), node.record(key).holder), (v1::DrainOutcome::NotAsked, Some(beta)));
+}
+
+/// Returns whether the agent must stop.
+async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> bool {
+    let request = v1::RenewRequest {
+        cluster_id: CLUSTER.0.to_vec(),
+        key_id: key.0.to_vec(),
+        incarnation: agent.incarnation.0.to_vec(),
+        health: Some(v1::KeyHealth { fit, node_connected: fit, ..Default::default() }),
+        takes_stop_orders: is_new,
+        ..Default::default()
+    };
+    unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
+}
+
+#[tokio::test]
+async fn an_identity_lease_stays_without_a_ready_standby_or_a_confirmed_stop() {
+    let (alpha, beta) = (holder("alpha", 1), holder("beta", 1));
+    // The time limit, whether the agent of alpha is new, whether beta is ready, force, and the cause.
+    for (ttl_ms, is_new, is_ready, force, cause) in [
+        (600_000, true, false, false, "see the log of its agent"),
+        (600_000, true, false, true, "see the log of its agent"),
+        (600_000, false, true, false, "too old to take an order to stop"),
+        (600_000, false, true, true, "too old to take an order to stop"),
+        (2_000, true, true, true, "did not confirm its stop"),
+    ] {
+        let (node, key) = held(Policy { lease_ttl_ms: Some(ttl_ms), ..Policy::default() }).await;
+        renew(&node, key, &alpha, true, is_new).await;
+        renew(&node, key, &beta, is_ready, true).await;
+        let agents = async {
+            loop {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+                assert!(!renew(&node, key, &beta, is_ready, true).await);
+                assert!(!renew(&node, key, &alpha, true, is_new).await || (is_new && is_ready));
+            }
+        };
+        let answer = tokio::select! {
+            answer = ask(&node, request(Some("beta"), force)) => answer,
+            () = agents => unreachable!(),
+        };
+        assert!(format!("{answer:?}").contains(cause), "{answer:?}");
+        assert_eq!((node.record(key).holder, node.drains.any()), (Some(alpha.clone()), false));
+    }
+}
+
+#[tokio::test]
+async fn a_returned_identity_lease_goes_to_the_chosen_agent_only_if_it_is_still_ready() {
+    let (alpha, beta) = (holder("alpha", 1), holder("beta", 1));
+    for stays_ready in [true, false] {
+        let (node, key) = held(Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await;
+        renew(&node, key, &alpha, true, true).await;
+        renew(&node, key, &beta, true, true).await;
+        let (released, on_release) = tokio::sync::oneshot::channel();
+        let stop = async {
+            assert!(renew(&node, key, &alpha, true, true).await);
+            renew(&node, key, &beta, false, true).await;
+            assert!(!renew(&node, key, &alpha, true, true).await, "no standby is ready");
+            renew(&node, key, &beta, stays_ready, true).await;
+            assert_eq!(node.record(key).holder.as_ref(), Some(&alpha));
+            node.apply(key, Action::Release { holder: alpha.clone(), epoch: Epoch(1), give_back: None })
+                .await;
+            released.send(()).unwrap();
+
+            let action = Action::Acquire { holder: alpha.clone(), expected_epoch: Epoch(1) };
+            unary::acquire(&node, &alpha, command(key, action), Instant::now()).await.unwrap();
+        };
+        // The failover continues only after the old holder has asked for the free lease.
+        let slow_failover = async {
+            let mut failover = std::pin::pin!(ask(&node, request(Some("beta"), false)));
+            assert!(futures::poll!(&mut failover).is_pending() && node.drains.any());
+            on_release.await.unwrap();
+            failover.await
+        };
+        let (answer, ()) = tokio::join!(slow_failover, stop);
+        let expected = if stays_ready { (Some(v1::DrainOutcome::GaveBack), &beta) } else { (None, &alpha) };
+        assert_eq!((answer.ok().map(|it| it.drain()), &node.record(key).holder.unwrap()), expected);
+    }
 }
 
 /// Bug: a standby whose validator node was catching up was called healthy.

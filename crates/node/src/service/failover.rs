@@ -3,6 +3,9 @@
 //!
 //! The failover is safe when it is applied, whatever the holder does. The drain only avoids a missed height, and its
 //! time is limited.
+//!
+//! An identity lease is different: its holder must stop and return the lease, or the lease must expire, or an operator
+//! must confirm a fence. The proposer enforces this. So `force` cannot skip that drain.
 
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, keys, operator};
@@ -35,13 +38,11 @@ pub(super) async fn failover(
         return Ok(v1::FailoverResponse { already: true, warnings, ..answer(lease, None, None) });
     }
     let grounds = automation::attested(who, request, &record)?;
-    let to = candidates::choose(shared, request, key, &record)?;
-    if let Some(refused) = automation::refuse_if_unexpired(shared, key, &record, grounds.as_ref()) {
-        return Ok(answer(refused, record.holder.as_ref(), None));
-    }
+    let needs_stop = shared.proposer.identity().may_run(key, &record, grounds.as_ref()).is_some();
+    let to = candidates::choose(shared, request, key, &record, needs_stop)?;
     let warning = candidates::warning(shared, key, &record, &to);
     // A fenced holder cannot finish its height, so there is no drain.
-    let is_drained = !request.force && grounds.is_none();
+    let is_drained = needs_stop || (!request.force && grounds.is_none());
     let moving = is_drained.then(|| shared.drains.begin(key, &who.to_string(), &to)).transpose();
     let moving = moving.map_err(|error| Status::failed_precondition(error.to_string()))?;
     let mut waited = None;
@@ -52,6 +53,9 @@ pub(super) async fn failover(
             moving.cancel();
             return Err(status);
         }
+    }
+    if needs_stop && let Some(refusal) = refuse_if_not_stopped(shared, key, &record, waited) {
+        return Ok(refusal);
     }
     let granting = Instant::now();
     let action = Action::Handover { expected_epoch: record.epoch, to: to.clone(), reason, grounds };
@@ -71,6 +75,30 @@ pub(super) async fn failover(
         }
         Verdict::Denied(denial) => answer(Outcome::Denied(denied_to_wire(denial)), previous, waited),
         _ => return Err(unexpected_verdict(&verdict)),
+    })
+}
+
+/// Refuses while the holder of an identity lease may still run, and says why it has not stopped.
+fn refuse_if_not_stopped(
+    shared: &Shared,
+    key: KeyId,
+    record: &KeyRecord,
+    waited: Option<(DrainOutcome, Duration)>,
+) -> Option<v1::FailoverResponse> {
+    let holder = record.holder.as_ref()?;
+    let cause = match waited {
+        Some((DrainOutcome::GaveBack, _)) => return None,
+        Some((DrainOutcome::TimedOut, time)) => Some(format!(
+            "{} did not confirm its stop within {} ms, and may still stop: see the log of its agent",
+            holder.signer,
+            millis(time)
+        )),
+        _ => candidates::why_not_stoppable(shared, key, record),
+    };
+    let refused = automation::refuse_if_unexpired(shared, key, record)?;
+    Some(v1::FailoverResponse {
+        warnings: cause.into_iter().collect(),
+        ..answer(refused, Some(holder), waited)
     })
 }
 

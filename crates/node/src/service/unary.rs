@@ -8,7 +8,7 @@ use crate::service::Shared;
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::session::report;
 use crate::sessions::{KeyReport, TooManySessions};
-use interlock_core::{Command, Holder, KeyState, SignerId, Verdict};
+use interlock_core::{Command, Epoch, Holder, KeyState, SignerId, Verdict};
 use interlock_proto::{ConversionError, cluster_id, denied_to_wire, incarnation, lease_to_wire, millis, v1};
 use std::time::Instant;
 use tonic::Status;
@@ -26,6 +26,7 @@ pub(super) async fn acquire(
     {
         return Err(Status::failed_precondition(format!("signer {} is in maintenance", holder.signer)));
     }
+    shared.executor.wait_for_planned_grant(command.key).await;
     let verdict = shared.proposer.propose(command).await.map_err(no_verdict)?;
     let epoch = match &verdict {
         Verdict::Granted(grant) => grant.epoch,
@@ -66,6 +67,9 @@ pub(super) async fn renew(
     let Renewal { holder, report } = &renewal;
     shared.sessions.renewed(holder, Some(report), received_at).map_err(too_many_sessions)?;
     shared.sessions.certificate(holder, request.certificate_expires_at);
+    if request.takes_stop_orders {
+        shared.sessions.agent_reported(holder, request.active_epoch.map(Epoch));
+    }
     if let Some(runs_for) = runs_for {
         shared.leadership.record_unreachable(
             report.key,
@@ -73,7 +77,7 @@ pub(super) async fn renew(
             received_at + runs_for,
         );
     }
-    Ok(answer)
+    Ok(v1::RenewResponse { must_stop: shared.executor.must_stop(report.key, holder), ..answer })
 }
 
 /// This status tells the caller that nothing was proposed or stored.
@@ -121,6 +125,7 @@ impl Renewal {
                 log_index: applied.state.applied().map_or(0, |at| at.log_index),
                 silent_after_ms: shared.settings.heartbeat_timeout_ms,
                 runs_for_ms: None,
+                must_stop: false,
             })
         })
     }

@@ -18,7 +18,7 @@ pub(crate) use cadence::Cadence;
 pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
-use interlock_core::{Holder, Incarnation, KeyId, SignerId};
+use interlock_core::{Epoch, Holder, Incarnation, KeyId, SignerId};
 use interlock_health::{Release, SignerReport};
 use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
@@ -71,6 +71,10 @@ pub(crate) struct Session {
     pub(crate) report: Arc<SignerReport>,
     /// It has answered no trial in time since one of a late key. So its reports may be stuck on their way too.
     pub(crate) is_congested: bool,
+    /// It is an agent that stops its validator if the answer to a renewal says so.
+    pub(crate) takes_stop_orders: bool,
+    /// The lease epoch under which the validator of such an agent is active.
+    pub(crate) active_epoch: Option<Epoch>,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
     /// No other node sends it the approvals and signatures of its keys.
     needs_progress: bool,
@@ -250,6 +254,8 @@ impl Sessions {
             token_lifetime_seconds: None,
             report: Arc::default(),
             is_congested: false,
+            takes_stop_orders: false,
+            active_epoch: None,
             keys: HashMap::new(),
             needs_progress: true,
             silent: false,
@@ -322,6 +328,14 @@ impl Sessions {
             let before = std::mem::replace(&mut session.report, Arc::new(report));
             let is_news = |key: &KeyId| !before.keys.get(key).is_some_and(|it| it.is_late);
             session.late_keys().filter(is_news).for_each(|key| self.trials.suspect(key));
+        }
+    }
+
+    /// An agent that takes orders to stop has renewed.
+    pub(crate) fn agent_reported(&self, holder: &Holder, active_epoch: Option<Epoch>) {
+        if let Some(session) = self.inner().table.get_mut(holder) {
+            session.takes_stop_orders = true;
+            session.active_epoch = active_epoch;
         }
     }
 

@@ -64,6 +64,8 @@ pub enum Stay {
     PrimaryNodeLate { again_at: Instant },
     #[display("the holder or the primary takes no trials")]
     NoTrials,
+    #[display("the agent of the holder takes no order to stop: upgrade it")]
+    OldAgent,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,7 +79,7 @@ pub struct Move {
     pub drain: Option<Drain>,
 }
 
-/// The holder finishes its height before the lease moves.
+/// The holder finishes its height before the lease moves. An agent stops its validator, and returns the lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Drain {
     pub limit: Duration,
@@ -139,7 +141,7 @@ impl Decision {
                 format!("{}; the wait began again: {part}", later(Cause::Primary, *until))
             }
             Self::Measure { cause } => format!("moves if a trial agrees: {cause}"),
-            Self::Move(Move { to, cause, .. }) if facts.record.policy.lease_ttl_ms.is_some() => {
+            Self::Move(Move { to, cause, drain: None, .. }) if facts.has_identity_lease() => {
                 format!("moves to {} once it has expired: {}", to.signer, cause.text(protocol))
             }
             Self::Move(Move { to, cause, .. }) => format!("moves to {}: {}", to.signer, cause.text(protocol)),

@@ -3,6 +3,7 @@
 use super::health::KeyHealth;
 use crate::times::{DRAIN, DRAIN_MAX};
 use crate::{Failover, SlowParts};
+use interlock_core::identity;
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
 use interlock_core::{Holder, KeyId, KeyRecord, Protocol, SignerId};
 use std::time::{Duration, Instant};
@@ -38,6 +39,8 @@ pub struct Process<'a> {
     pub heard_at: Instant,
     pub closed_at: Option<Instant>,
     pub takes_trials: bool,
+    /// It is an agent that stops its validator and returns the lease if the leader asks.
+    pub takes_stop_orders: bool,
     /// `None`: it does not report on this key.
     pub health: Option<&'a KeyHealth>,
 }
@@ -94,6 +97,21 @@ impl<'a> Facts<'a> {
         self.others().filter(|process| process.id.signer == *signer).max_by_key(|process| process.heard_at)
     }
 
+    /// Whether exactly this process can take the lease.
+    pub fn is_ready(&self, process: &Holder) -> bool {
+        matches!(self.ready_process(&process.signer), Some(ready) if ready.id == process)
+    }
+
+    pub fn has_identity_lease(&self) -> bool {
+        self.record.policy.lease_ttl_ms.is_some()
+    }
+
+    /// Whether the holder has an identity lease, and would hear and obey an order to stop.
+    pub fn can_stop_holder(&self) -> bool {
+        let obeys = matches!(self.holder(), Some(holder) if holder.takes_stop_orders && self.is_live(holder));
+        self.has_identity_lease() && obeys
+    }
+
     /// A validator node requests signatures only when it has caught up with the chain.
     fn is_caught_up(&self, health: &KeyHealth) -> bool {
         // The program of a generic key may wait for the lease before its first request.
@@ -125,7 +143,13 @@ impl<'a> Facts<'a> {
     }
 
     /// How long a holder may need to finish its height. Some chains wait most of a block before the precommit.
+    ///
+    /// The drain of an identity lease is the stop of its validator. The agent's times make that fit into one lease. If
+    /// the agent dies meanwhile, the lease expires at about the same time.
     pub fn drain_limit(&self) -> Duration {
+        if let Some(ttl) = identity::lease_ttl(self.record) {
+            return identity::wait(ttl);
+        }
         self.block_time().unwrap_or_default().clamp(DRAIN, DRAIN_MAX)
     }
 }

@@ -1,13 +1,13 @@
 //! Moves a lease from a holder that works to a better place.
 //!
-//! Invariants: such a move needs a new trial of both places. No fence is lifted: an identity lease stays, and a lease
-//! with a reserved window moves only after a complete drain.
+//! Invariants: such a move needs a new trial of both places, except between agents, which take none. No fence is
+//! lifted: an identity lease and a lease with a reserved window move only after a complete drain.
 
 use super::{Cause, Decision, Drain, Evidence, Facts, Memory, Move, SignerTime, Stay, Trial, rank};
 use crate::times::{
     ANSWER_MAX, DRAIN, MEASURE_AGAIN, PRIMARY_TRIAL_PAUSE, PROBATION, REST, SHORT_REST, doubled,
 };
-use interlock_core::{Protocol, SignerId};
+use interlock_core::{Holder, Protocol, SignerId};
 use std::time::Instant;
 
 /// A holder has helped if its votes were included for this many blocks.
@@ -135,14 +135,18 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
     let (Some(process), Some(well_since)) = (facts.ready_process(primary), memory.primary_well_since) else {
         return Decision::Keep(Stay::PrimaryNotReady);
     };
-    let holder_takes_trials = matches!(facts.holder(), Some(holder) if holder.takes_trials);
-    if !process.takes_trials || !holder_takes_trials || facts.record.policy.lease_ttl_ms.is_some() {
-        return Decision::Keep(Stay::NoTrials);
-    }
 
     // The primary must have been well for a while, and longer after each relapse.
     let probation_ends = well_since + doubled(PROBATION, memory.history.losses_of(primary).count());
     let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
+    if facts.has_identity_lease() {
+        return return_to_agent(facts, memory, process.id, until);
+    }
+
+    let holder_takes_trials = matches!(facts.holder(), Some(holder) if holder.takes_trials);
+    if !process.takes_trials || !holder_takes_trials {
+        return Decision::Keep(Stay::NoTrials);
+    }
     if until > facts.now {
         return probation(facts, memory, until);
     }
@@ -161,6 +165,22 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
         }
         Some(times) if trial.is_fast(times) => Decision::Keep(Stay::PrimaryNodeLate { again_at }),
         _ => Decision::Keep(Stay::PrimaryNotOnTime { again_at }),
+    }
+}
+
+/// An agent takes no trials. It is ready only while its own checks succeed, so the probation is its record.
+fn return_to_agent(facts: &Facts<'_>, memory: &Memory, primary: &Holder, until: Instant) -> Decision {
+    if !facts.can_stop_holder() {
+        return Decision::Keep(Stay::OldAgent);
+    }
+
+    let cause = Cause::Primary;
+    let drain = Some(Drain { limit: facts.drain_limit(), must_finish: true });
+    let step = Move { to: primary.clone(), cause, since: facts.now, evidence: None, drain };
+    let offer = Offer { step, is_urgent: false, rest_ends: Some(until) };
+    match earliest(facts, memory, &offer) {
+        until if until > facts.now => Decision::Wait { cause, until },
+        _ => Decision::Move(offer.step),
     }
 }
 

@@ -69,6 +69,41 @@ fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
     }
 }
 
+/// The world judges each move: a holder that runs is stopped first, and only for a ready standby.
+#[test]
+fn an_identity_lease_returns_to_its_primary_and_leaves_a_running_holder_only_by_its_stop() {
+    for seed in seeds() {
+        let (mut world, mut random) = (World::new(seed), SplitMix::new(seed));
+        let age = pick(&mut random, &["old", "new", "new"]);
+        world.command(&format!("agents are {age}"));
+        world.command("blocks take 12000 ms");
+        for _ in 0..random.below(10) {
+            let name = pick(&mut random, &NAMES);
+            world.command(&match random.below(8) {
+                0 => "election".to_owned(),
+                1 => format!("failover to {name}"),
+                2 => format!("maintenance of {name}"),
+                3 | 4 => format!("primary {name}"),
+                _ => format!(
+                    "{name} {}",
+                    pick(&mut random, &["dies", "restarts", "is cut off", "is repaired"])
+                ),
+            });
+            world.command(&format!("run {} blocks", 1 + random.below(8)));
+        }
+
+        for name in NAMES {
+            world.command(&format!("{name} is repaired"));
+        }
+        world.command("run 200 blocks");
+        let holder = world.holder().to_owned();
+        let primary = NAMES.into_iter().find(|name| *name != holder).unwrap();
+        world.command(&format!("primary {primary}"));
+        world.command("run 200 blocks");
+        assert_eq!(world.holder(), if age == "new" { primary } else { &holder }, "{}", world.transcript);
+    }
+}
+
 #[test]
 fn a_standby_never_costs_a_vote() {
     for seed in seeds() {

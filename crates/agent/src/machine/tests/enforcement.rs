@@ -123,7 +123,8 @@ impl Host {
         Some(match effect {
             Effect::Renew { call, .. } => {
                 let (epoch, holder, silent_after) = (self.epoch, self.holder, Duration::MAX);
-                let seen = Seen { epoch, holder, active: true, lets_run: true, silent_after };
+                let seen =
+                    Seen { epoch, holder, active: true, lets_run: true, must_stop: false, silent_after };
                 Input::Renewed { call, sent: self.now(), seen }
             }
             Effect::Acquire { call, .. } if self.holder == SeenHolder::Nobody => {

@@ -35,8 +35,10 @@ impl World {
                 };
                 let active = !self.chance(self.plan.failure_percent / 10);
                 let lets_run = self.holder == Holder::Us;
+                let must_stop = lets_run && self.chance(self.plan.failure_percent / 5);
                 let silent_after = Duration::from_millis(TTL_MS);
-                let seen = Seen { epoch: Epoch(self.epoch), holder, active, lets_run, silent_after };
+                let seen =
+                    Seen { epoch: Epoch(self.epoch), holder, active, lets_run, must_stop, silent_after };
                 Input::Renewed { call, sent, seen }
             }
             Call::Acquire(call, expected) => {

@@ -13,6 +13,7 @@ const OURS: Seen = Seen {
     holder: SeenHolder::Us,
     active: true,
     lets_run: true,
+    must_stop: false,
     silent_after: Duration::from_secs(60),
 };
 
@@ -496,4 +497,20 @@ fn three_renewals_fit_into_the_allowed_silence_but_they_keep_a_pause() {
         story.renewed(1_000, 1_010, Seen { silent_after: Duration::from_millis(silent_ms), ..OURS });
         assert_eq!(story.machine.wake_at(), at(next_ms));
     }
+}
+
+#[test]
+fn an_order_to_stop_is_a_demotion_without_a_pause() {
+    let mut story = Story::active(Mode::Identity);
+    assert_eq!(story.machine.active_epoch(), Some(OURS.epoch));
+    story.tell(1_000, Input::Tick);
+    story.renewed(1_000, 1_010, Seen { must_stop: true, ..OURS });
+    assert!(matches!(story.machine.state(), State::Demoting { why: Why::StepDown, .. }));
+    assert_eq!(story.machine.active_epoch(), None);
+
+    story.tell(1_100, Input::HookEnded { hook: Hook::OnLose, worked: true });
+    let effects = story.tell(1_110, Input::ReleaseEnded { call: story.call() });
+    assert!(matches!(effects[..], [Effect::Renew { fit: true, .. }]), "{effects:?}");
+    let effects = story.renewed(1_110, 1_120, Seen { epoch: Epoch(5), must_stop: true, ..OURS });
+    assert!(matches!(effects[..], [Effect::Release { .. }]), "no activation for nothing: {effects:?}");
 }

@@ -87,7 +87,7 @@ impl World {
             self.hosts[host].exposed = true;
             self.takeovers += u64::from(self.newest.replace(host) == Some(1 - host));
         }
-        let (worked, delay_us) = (!self.chance.one_in(10), self.between(5, 200));
+        let (worked, delay_us) = (self.is_calm || !self.chance.one_in(10), self.between(5, 200));
         self.after(delay_us, Event::HookEnds { host, hook, number: self.hosts[host].hooks, worked });
     }
 

@@ -1,12 +1,13 @@
 //! Simulated worlds with one validator on two hosts. A seed determines each world. One side is the real decisions of
 //! the agents. The other side is the real failure detector, the gate of identity leases and the approval rules.
 //!
-//! Clocks run at different speeds, agents and leaders pause for seconds, leaders change, and messages are lost. The
-//! validators of both hosts must never be active together, and one of them must be active again after the faults. Not
-//! real are Raft, processes and the network. Raft is replaced by one log and by a majority that confirms only the
-//! present leader.
+//! Clocks run at different speeds, agents and leaders pause for seconds, leaders change, and messages are lost.
+//! Operators request failovers and maintenance, and name a primary. The validators of both hosts must never be active
+//! together, and one of them must be active again after the faults. Not real are Raft, processes, the network and the
+//! tasks that wait for a drain. Raft is replaced by one log and by a majority that confirms only the present leader.
 
 mod hosts;
+mod moves;
 
 use super::Detections;
 use super::drain::Drains;
@@ -17,14 +18,17 @@ use crate::sessions::{KeyReport, Sessions};
 use futures::FutureExt as _;
 use interlock_agent::Moment;
 use interlock_agent::machine::{Hook, Input, Machine, Seen, SeenHolder, State as AgentState};
+use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
 use interlock_core::command::AddKey;
 use interlock_core::generic::GenericClaim;
 use interlock_core::identity::{Gate, Move, Receipt};
 use interlock_core::{
-    Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Holder, KeyId, KeyName, KeyState,
-    Policy, PublicKey, State, Verdict,
+    Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Grounds, Holder, KeyId, KeyName,
+    KeyState, Policy, PublicKey, State, Verdict,
 };
 use interlock_disk::sim::SplitMix;
+use moves::PlannedMove;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
@@ -63,6 +67,10 @@ struct Leader {
     gate: Gate,
     sessions: Sessions,
     detector: Detector,
+    drains: Arc<Drains>,
+    planned: Option<PlannedMove>,
+    /// When each host last said that it is ready. `None`: its newest renewal says that it is not.
+    ready_at: [Option<Instant>; 2],
 }
 
 #[allow(clippy::large_enum_variant, reason = "there are few at a time")]
@@ -138,10 +146,14 @@ struct World {
     events: Vec<(u64, Event)>,
     /// How often the validator became active on the other host.
     takeovers: u64,
+    /// How often a holder that was ordered to stop has returned its lease.
+    stops: u64,
+    /// No message is lost, and no hook fails.
+    is_calm: bool,
     newest: Option<usize>,
 }
 
-/// Creates a cluster with the key, and with the newest rule version that it needs.
+/// Creates a cluster with the key, and with the newest rule version.
 fn founded() -> (State, KeyId) {
     let mut state = State::genesis(CLUSTER);
     let raise = |expected_rules| Command {
@@ -161,7 +173,8 @@ fn founded() -> (State, KeyId) {
     };
     let add = add.into_command(CLUSTER);
     let key = add.key;
-    let verdicts = state.apply_batch(1, &[raise(1), raise(2), add]);
+    let commands: Vec<Command> = (RULES_OLDEST..RULES_NEWEST).map(raise).chain([add]).collect();
+    let verdicts = state.apply_batch(1, &commands);
     assert!(verdicts.iter().all(|verdict| !verdict.is_denied()), "{verdicts:?}");
     (state, key)
 }
@@ -172,7 +185,18 @@ impl Leader {
         let began = origin + Duration::from_micros(now_us * rate / 1_000);
         let (gate, sessions) = (Gate::default(), Sessions::default());
         let detector = Detector::new(Failover::default(), began);
-        Self { term, rate, paused_until_us: 0, gate, sessions, detector }
+        let drains = Arc::default();
+        Self {
+            term,
+            rate,
+            paused_until_us: 0,
+            gate,
+            sessions,
+            detector,
+            drains,
+            planned: None,
+            ready_at: [None; 2],
+        }
     }
 }
 
@@ -195,9 +219,22 @@ impl World {
         };
         let hosts = ["alpha", "beta"].map(host).into();
         let events = vec![(0, Event::Begins { host: 0 }), (0, Event::Begins { host: 1 })];
-        let (takeovers, newest) = (0, None);
-        let (now_us, log_index) = (0, 1);
-        Self { seed, now_us, chance, origin, state, key, log_index, leader, hosts, events, takeovers, newest }
+        Self {
+            seed,
+            now_us: 0,
+            chance,
+            origin,
+            state,
+            key,
+            log_index: 1,
+            leader,
+            hosts,
+            events,
+            takeovers: 0,
+            stops: 0,
+            is_calm: false,
+            newest: None,
+        }
     }
 
     fn run(&mut self) {
@@ -207,11 +244,24 @@ impl World {
                 self.strike();
                 fault_us = self.now_us + self.between(300, 2_500);
             }
+            if self.chance.one_in(100) {
+                self.operate();
+                // A fault is most dangerous while a holder stops.
+                if self.chance.one_in(4) {
+                    fault_us = self.now_us + self.between(0, 400);
+                }
+            }
             self.step();
         }
+        (0..self.hosts.len()).for_each(|host| self.set_maintenance(host, false));
+        self.until_active();
+    }
+
+    fn until_active(&mut self) {
+        let deadline_us = self.now_us + HEALED_US;
         let is_active = |host: &Host| host.exposed && host.machine.state() == AgentState::Active;
         while !self.hosts.iter().any(is_active) {
-            assert!(self.now_us < FAULTS_US + HEALED_US, "seed {}: no validator is active again", self.seed);
+            assert!(self.now_us < deadline_us, "seed {}: no validator is active again", self.seed);
             self.step();
         }
     }
@@ -234,7 +284,7 @@ impl World {
 
     /// Sends a message between a host and the leader. It may get lost.
     fn send(&mut self, host: usize, event: Event) {
-        if self.hosts[host].cut_until_us <= self.now_us && !self.chance.one_in(20) {
+        if self.hosts[host].cut_until_us <= self.now_us && (self.is_calm || !self.chance.one_in(20)) {
             let delay_us = self.between(1, 40);
             self.after(delay_us, event);
         }
@@ -257,6 +307,7 @@ impl World {
         }
         if self.leader.paused_until_us <= now_us {
             self.tick();
+            self.follow_planned_move();
         }
     }
 
@@ -323,10 +374,15 @@ impl World {
             Event::Renewal { host, me, call, fit, sent } => self.hears(host, me, (call, fit, sent)),
             Event::Confirmed { host, call, sent, term, noted, report } if term == self.leader.term => {
                 let me = report.me.clone();
-                let seen = self.answers(noted, &report);
+                let seen = self.answers(host, noted, &report);
                 self.send(host, Event::Told { host, me, input: Input::Renewed { call, sent, seen } });
             }
             Event::Confirmed { .. } => {}
+            Event::Commit { command: Command { action: Action::Acquire { .. }, .. }, .. }
+                if self.leader.drains.is_moving(self.key) =>
+            {
+                self.after(STEP_US, event);
+            }
             Event::Commit { command, moved, call } => self.committed(&command, moved, call),
             Event::Told { host, me, input } => {
                 if self.hosts[host].me == me {
@@ -372,11 +428,17 @@ impl World {
         self.after(delay_us, Event::Confirmed { host, call, sent, term, noted, report });
     }
 
-    fn answers(&mut self, noted: Option<(Receipt, Epoch)>, report: &Report) -> Seen {
+    fn answers(&mut self, host: usize, noted: Option<(Receipt, Epoch)>, report: &Report) -> Seen {
         let Report { me, fit, received_at } = report;
         let heard =
             KeyReport { key: self.key, fit: *fit, node_connected: *fit, ..super::testing::report(None) };
         self.leader.sessions.renewed(me, Some(&heard), *received_at).unwrap();
+        // In some worlds, the first agent is old.
+        if host > 0 || !self.seed.is_multiple_of(7) {
+            self.leader.sessions.agent_reported(me, None);
+        }
+        self.leader.ready_at[host] = fit.then_some(*received_at);
+        let must_stop = self.must_stop(host, me);
         let record = self.state.key(self.key).unwrap();
         let runs_for = noted.and_then(|(receipt, epoch)| {
             self.leader.gate.acknowledge(receipt, self.leader.term, record, (me, epoch)).ok()
@@ -391,6 +453,7 @@ impl World {
             holder,
             active: matches!(record.state, KeyState::Active),
             lets_run: runs_for.is_some_and(|runs_for| runs_for >= Duration::from_millis(TTL_MS.into())),
+            must_stop,
             silent_after: Duration::from_millis(self.leader.detector.settings.heartbeat_timeout_ms),
         }
     }
@@ -398,13 +461,12 @@ impl World {
     /// The failure detector checks the key. Its decision passes the gate and goes into the log.
     fn tick(&mut self) {
         let now = self.clock_of_leader();
-        let Self { leader, state, key, .. } = self;
-        let Leader { term, gate, sessions, detector, .. } = leader;
+        let Leader { term, gate, sessions, detector, drains, .. } = &mut self.leader;
         gate.look(*term, now - self.origin);
         let seen = TickInput {
             sessions,
-            state: &*state,
-            drains: &Drains::default(),
+            state: &self.state,
+            drains,
             identity: None,
             detections: &Detections::default(),
             is_leader: true,
@@ -412,14 +474,11 @@ impl World {
             is_complete: true,
         };
         let decided = detector.tick(&seen, now).now_or_never().expect("one key is looked at without a pause");
-        for step in decided.checked.lease_moves {
-            let action = step.action(None);
-            match gate.admit(*term, *key, state.key(*key), &action, now - self.origin) {
-                Ok(moved) => {
-                    let command = Command { cluster: CLUSTER, key: *key, action };
-                    self.events.push((self.now_us + 10 * MS, Event::Commit { command, moved, call: None }));
-                }
-                Err(_) => detector.health.answered(*key, now + Duration::from_millis(20)),
+        for lease_move in decided.checked.lease_moves {
+            let action = lease_move.action(Some(Grounds::Automatic));
+            match lease_move.step.drain {
+                Some(drain) => self.begin_drain(lease_move.step.to, action, drain.limit),
+                None => self.propose(action),
             }
         }
         if decided.transfer_leadership {
@@ -434,7 +493,7 @@ impl World {
         if let Some(moved) = moved {
             self.leader.gate.settle(moved);
         }
-        let Some((host, me, call)) = call else { return self.leader.detector.health.answered(self.key, now) };
+        let Some((host, me, call)) = call else { return self.end_move() };
         let input = match (&command.action, verdict) {
             (Action::Release { .. }, _) => {
                 self.leader.sessions.withdrawn(&me, now);
@@ -449,11 +508,38 @@ impl World {
 
 #[test]
 fn one_validator_of_two_is_active_and_one_takes_over_whatever_clocks_and_pauses_do() {
-    let mut takeovers = 0;
+    let (mut takeovers, mut stops) = (0, 0);
     for seed in 0..60 {
         let mut world = World::new(seed);
         world.run();
         takeovers += world.takeovers;
+        stops += world.stops;
     }
-    assert!(takeovers > 60, "{takeovers} takeovers in 60 worlds show little");
+    assert!(takeovers > 60 && stops > 60, "{takeovers} takeovers and {stops} stops in 60 worlds show little");
+}
+
+#[test]
+fn the_lease_returns_to_its_primary_and_a_fault_meanwhile_activates_no_second_validator() {
+    for seed in 1..7 {
+        let mut world = World::new(seed);
+        world.is_calm = true;
+        world.until_active();
+        let primary = 1 - world.newest.unwrap();
+        world.set_primary(primary);
+        while world.leader.planned.is_none() {
+            assert!(world.now_us < 80_000 * MS, "seed {seed}: the holder is not asked to stop");
+            world.step();
+        }
+
+        // One fault at some moment of the return, or none.
+        let is_struck = seed > 2;
+        for step in 0..600 {
+            if is_struck && step == seed * 5 {
+                world.strike();
+            }
+            world.step();
+        }
+        world.until_active();
+        assert!(is_struck || world.newest == Some(primary), "seed {seed}: the lease did not return");
+    }
 }

@@ -1,7 +1,7 @@
 //! The language of the scenarios.
 
 use super::chain::{Fault, Life, Place};
-use super::{Event, NAMES, World};
+use super::{Agents, Event, NAMES, TTL_MS, World};
 use crate::process;
 use interlock_core::Reason;
 use interlock_planner::SlowParts;
@@ -31,6 +31,10 @@ impl World {
                 self.memory.stop_leading();
                 self.slow_parts = SlowParts::default();
                 self.moving.take_if(|moving| moving.drain.is_some());
+            }
+            ["agents", "are", age] => {
+                self.agents = Some(if age == "old" { Agents::Old } else { Agents::New });
+                self.record.policy.lease_ttl_ms = Some(TTL_MS);
             }
             ["pause"] => self.is_paused = true,
             ["resume"] => self.is_paused = false,
@@ -93,7 +97,11 @@ impl World {
             ));
         }
 
-        let drain = Drain { limit: facts.drain_limit(), must_finish: false };
+        if facts.has_identity_lease() && !facts.can_stop_holder() {
+            return self.say("refused: the holder may still run");
+        }
+
+        let drain = Drain { limit: facts.drain_limit(), must_finish: facts.has_identity_lease() };
         self.begin_move(standby.process.clone(), Reason::lossy("operator"), Some(drain));
     }
 

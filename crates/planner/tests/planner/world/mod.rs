@@ -24,6 +24,7 @@ use std::time::Instant;
 pub(crate) const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 const KEY: KeyId = KeyId([7; 32]);
 const COMMIT_MS: u64 = 40;
+const TTL_MS: u32 = 15_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
@@ -34,6 +35,13 @@ enum Event {
     Trial,
     Grant,
     Wake,
+}
+
+/// The key has an identity lease. Its validators request nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Agents {
+    New,
+    Old,
 }
 
 struct Moving {
@@ -61,6 +69,7 @@ pub(crate) struct World {
     /// Commits in a row under this lease that lack a timely vote.
     not_included: usize,
     places: [Place; 3],
+    agents: Option<Agents>,
 
     settings: Failover,
     record: KeyRecord,
@@ -108,6 +117,7 @@ impl World {
             precommits: BTreeMap::new(),
             not_included: 0,
             places: NAMES.map(|name| Place::new(process(name), start)),
+            agents: None,
             settings: Failover::default(),
             record: record(),
             primary: None,
@@ -158,7 +168,8 @@ impl World {
                 region: "",
                 heard_at,
                 closed_at,
-                takes_trials: true,
+                takes_trials: self.agents.is_none(),
+                takes_stop_orders: self.agents == Some(Agents::New),
                 health,
             });
         }
@@ -179,7 +190,9 @@ impl World {
 
     fn run_block(&mut self) {
         let end_ms = self.now_ms + self.block_ms;
-        self.begin_height();
+        if self.agents.is_none() {
+            self.begin_height();
+        }
         self.tick();
         while let Some(&(at_ms, event)) = self.events.first()
             && at_ms < end_ms
@@ -227,6 +240,9 @@ impl World {
     }
 
     fn begin_move(&mut self, to: Holder, reason: Reason, drain: Option<Drain>) {
+        if self.agents.is_some() {
+            return self.begin_identity_move(to, reason, drain);
+        }
         let drain = drain.map(|drain| (drain, self.now_ms + drain.limit.as_millis() as u64));
         match drain {
             Some((_, end_ms)) => self.after(end_ms - self.now_ms, Event::Wake),
@@ -234,6 +250,22 @@ impl World {
         }
         self.moving = Some(Moving { to, reason, drain });
         self.follow_drain();
+    }
+
+    /// Without a drain, the proposer waits for the end of the lease. That ends only if its holder no longer renews.
+    fn begin_identity_move(&mut self, to: Holder, reason: Reason, drain: Option<Drain>) {
+        let is_up = |id: &Holder| self.places.iter().any(|it| it.id == *id && it.life == Life::Up);
+        let holder_runs = is_up(self.record.holder.as_ref().unwrap());
+        match drain {
+            None => assert!(!holder_runs, "both hosts would be active\n{}", self.transcript),
+            Some(Drain { limit, must_finish }) => {
+                assert!(must_finish && limit > ms(TTL_MS.into()), "{drain:?}\n{}", self.transcript);
+                assert!(self.agents == Some(Agents::New), "it does not obey\n{}", self.transcript);
+                assert!(self.facts().is_ready(&to), "stopped for nothing\n{}", self.transcript);
+            }
+        }
+        self.after(COMMIT_MS, Event::Grant);
+        self.moving = Some(Moving { to, reason, drain: None });
     }
 
     fn follow_drain(&mut self) {
