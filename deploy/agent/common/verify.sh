@@ -49,6 +49,24 @@ follower() {
   case $FOLLOWER in *@validator | *@validator.service) fail "FOLLOWER is the unit of the validator: correct $conf" ;; esac
 }
 
+# It only reads from a node, and also passes if none runs.
+keyfile() {
+  follower
+  settings NODE_USER VALIDATOR_KEY COMMAND IDENTITY
+  programs setpriv sha256sum identity "${COMMAND%%[[:space:]]*}"
+  id "$NODE_USER" > /dev/null 2>&1 || fail "user $NODE_USER does not exist: correct NODE_USER in $conf"
+  if [ -z "${FOLLOWER_COMMAND:-}${PLACE:-}" ]; then settings FOLLOWER_KEY; fi
+  [ -z "${FOLLOWER_KEY:-}" ] || files "$FOLLOWER_KEY"
+  . "${0%/*}/../keyfile/keys.sh"
+  require_safe_follower
+
+  # With a time in the future, a new holder would not wait for a new block.
+  . "${0%/*}/chain.sh"
+  newest=$(block_time) || true
+  [ "${newest:-0}" -le "$(($(date +%s) + 3600))" ] 2> /dev/null ||
+    fail "block_time prints '$newest', but must print seconds since 1970: correct $conf"
+}
+
 # shellcheck disable=SC2086 # VALIDATOR and FIREDANCER are commands with arguments
 case ${2:-} in
   agave)
@@ -87,6 +105,7 @@ case ${2:-} in
     programs awk monad-sign-name-record
     files "$ENVIRONMENT" "$CONFIG/id-secp" "$CONFIG/node.toml"
     ;;
+  keyfile) keyfile ;;
   sui | aptos | avalanche | hyperliquid) follower ;;
   *) fail "'${2:-}' is no folder of deploy/agent: name the one from which your hooks come" ;;
 esac

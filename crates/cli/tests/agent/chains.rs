@@ -36,8 +36,9 @@ esac
 
 /// Answers as the nodes do, each with a block of this second. A stopped node does not answer.
 ///
-/// Sources: Sui at commit 0e8df62, Aptos at commit 187531d, the API of neard 2.13, and the manual of Hyperliquid at
-/// commit 01259cd. The answer to `eth_getBlockByNumber` has no recorded source. These nodes never fall behind.
+/// Sources: Sui at commit 0e8df62, Aptos at commit 187531d, the API of neard 2.13, AvalancheGo 1.15.0, and the manual
+/// of Hyperliquid at commit 01259cd. The answer to `eth_getBlockByNumber` has no recorded source. These nodes never
+/// fall behind.
 const CURL: &str = r#"#!/bin/sh
 now=$(date +%s)
 [ -n "$(ls DIR/units)" ] || exit 7
@@ -47,6 +48,9 @@ case "$*" in
     echo "last_executed_checkpoint_timestamp_ms ${now}123" ;;
   *8080/v1*) echo "{\"chain_id\":1,\"ledger_version\":\"5965411071\",\"ledger_timestamp\":\"${now}052319\",\"node_role\":\"full_node\"}" ;;
   *eth_getBlockByNumber*) printf '{"jsonrpc":"2.0","id":1,"result":{"number":"0x1b4","timestamp":"0x%x","uncles":[]}}\n' "$now" ;;
+  *info.getNodeID*)
+    if [ -e DIR/units/keyfile@validator.service ]; then id=NodeID-staked; else id=NodeID-NAME; fi
+    echo "{\"jsonrpc\":\"2.0\",\"result\":{\"nodeID\":\"$id\",\"nodePOP\":{}},\"id\":1}" ;;
   *exchangeStatus*) echo "{\"specialStatuses\":null,\"time\":${now}123}" ;;
   *'"method":"status"'*)
     account=null
@@ -79,12 +83,13 @@ printf 'self_auth_port = %s\nself_name_record_sig = "15e06d24"\n' "$8"
 "#;
 
 /// A chain, and its node that only follows. Without one, the node always runs.
-const CHAINS: [(&str, Option<&str>); 7] = [
+const CHAINS: [(&str, Option<&str>); 8] = [
     ("bnb", None),
     ("near", None),
     ("sui", Some("follower")),
     ("aptos", Some("fullnode")),
     ("avalanche", Some("follower")),
+    ("keyfile", Some("follower")),
     ("monad", Some("follower")),
     ("hyperliquid", Some("non-validator")),
 ];
@@ -114,7 +119,8 @@ fn prepare(world: &World, chain: &str, name: &str) -> std::path::PathBuf {
     let conf = adapted(
         &format!("{chain}/{chain}.conf"),
         "PATH=DIR/bin:$PATH\nMARK=DIR/mark\nCLOCK_S=1\nIPC=DIR/geth.ipc\nKEY=DIR/key.json\n\
-         PLACE=DIR/validator_key.json\nCONFIG=DIR\nENVIRONMENT=DIR/.env\nADDRESS=192.0.2.7\n",
+         PLACE=DIR/validator_key.json\nCONFIG=DIR\nENVIRONMENT=DIR/.env\nADDRESS=192.0.2.7\n\
+         NODE_USER=root VALIDATOR_KEY=DIR/key.json FOLLOWER_KEY=DIR/.env IDENTITY=NodeID-staked COMMAND=true\n",
     );
     let node =
         "self_address = \"<IP>:8000\"\nself_record_seq_num = 0\nself_name_record_sig = \"\"\n[statesync]\n";

@@ -2,7 +2,7 @@
 //! deletes the only copy of a key.
 
 use crate::examples::{adapted, example};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::process::Command;
 use tempfile::TempDir;
 
@@ -39,13 +39,28 @@ fn run(host: &TempDir, chain: &str, script: &str, mistake: &str) -> (Option<i32>
          FIREDANCER=node VALIDATOR=node LOG=log\n\
          FILES=record HISTORY=history LEDGER=history MARK=mark SYSTEMCTL=true GETH=true \
          KEY=keys/session PLACE=place KEYS=keys \
-         KEYSTORE=keystore SLOT_S=0 ROUNDS=0\n{mistake}\n"
+         KEYSTORE=keystore SLOT_S=0 ROUNDS=0\n\
+         NODE_USER=$(id -un) VALIDATOR_KEY=keys FOLLOWER_KEY=keystore COMMAND='ls $KEY'\n{mistake}\n"
     );
     std::fs::write(host.path().join("hooks.conf"), adapted(&format!("{chain}/{chain}.conf"), &values))
         .unwrap();
     let mut command = Command::new(example(script));
     let output = command.args(["./hooks.conf", chain]).current_dir(host.path()).output().unwrap();
     (output.status.code(), String::from_utf8(output.stderr).unwrap())
+}
+
+/// Starts the node of `keyfile` with the settings of the last `run`. Returns what it printed.
+fn start(host: &TempDir, role: &str) -> Result<String, String> {
+    // Only root can set the groups.
+    let setpriv = host.path().join("setpriv");
+    std::fs::write(&setpriv, "#!/bin/sh\nshift 3\nexec \"$@\"\n").unwrap();
+    std::fs::set_permissions(setpriv, std::fs::Permissions::from_mode(0o755)).unwrap();
+
+    let mut command = Command::new(example("keyfile/start.sh"));
+    command.env("PATH", format!("{}:{}", host.path().display(), std::env::var("PATH").unwrap()));
+    let output = command.args(["./hooks.conf", role]).current_dir(host.path()).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
 }
 
 #[test]
@@ -70,10 +85,68 @@ fn verify_names_each_mistake() {
         ("near", "PLACE=link/session", "the same file"),
         ("substrate", "KEYSTORE=link", "the same file"),
         ("sui", "FOLLOWER=sui@validator.service", "the unit of the validator"),
+        ("keyfile", "NODE_USER=no-such-user", "does not exist"),
+        ("keyfile", "VALIDATOR_KEY=history", "has no key"),
+        ("keyfile", "FOLLOWER_KEY=nowhere", "cannot read nowhere"),
+        ("keyfile", "COMMAND='/no/node $KEY'", "/no/node is missing"),
+        ("keyfile", "block_time() { date +%s000; }", "must print seconds"),
+        ("keyfile", "block_time() { date -I; }", "must print seconds"),
         ("monad", "", "ADDRESS still has the placeholder"),
     ] {
         let (code, text) = run(&host, chain, "common/verify.sh", mistake);
         assert!(code == Some(1) && text.contains(message), "{mistake}: {text}");
+    }
+}
+
+#[test]
+fn the_follower_of_a_key_file_never_starts_with_the_key_with_stake() {
+    let host = host();
+    for settings in ["unset PLACE; COMMAND='ls\n $KEY'", "COMMAND='ls place/'"] {
+        assert_eq!(run(&host, "keyfile", "common/verify.sh", settings), (Some(0), String::new()));
+        for (role, key) in [("validator", "session\n"), ("follower", "rotated\n")] {
+            assert_eq!(start(&host, role).as_deref(), Ok(key), "{settings}");
+        }
+    }
+
+    run(
+        &host,
+        "keyfile",
+        "common/verify.sh",
+        "FOLLOWER_KEY= COMMAND='ls place/' FOLLOWER_COMMAND='test ! -e place'",
+    );
+    assert!(start(&host, "validator").is_ok() && start(&host, "follower").is_ok());
+
+    for (mistake, message) in [
+        ("FOLLOWER_KEY=link", "has a copy"),
+        ("cp keys/session copy; FOLLOWER_KEY=copy", "has a copy"),
+        ("unset PLACE; COMMAND='ls keys'", "does not use $KEY"),
+        ("PLACE=staked", "so it is kept"),
+    ] {
+        assert!(run(&host, "keyfile", "common/verify.sh", mistake).1.contains(message), "{mistake}");
+        assert!(start(&host, "follower").unwrap_err().contains(message), "{mistake}");
+    }
+}
+
+#[test]
+fn only_the_holder_of_a_key_file_may_show_the_identity_with_stake() {
+    let host = host();
+    let units = "SYSTEMCTL=units\nunits() { echo \"$*\" >> log; echo ActiveState=$STATE; }\nblock_time() { date +%s; }";
+    let log = || std::fs::read_to_string(host.path().join("log")).unwrap();
+    // The lease epoch, the node's identity, the state of the validator's unit, the exit code, and whether the follower
+    // is stopped.
+    for (epoch, identity, state, code, is_stopped) in [
+        (0, "other", "inactive", 0, false),
+        (0, "", "inactive", 1, false),
+        (3, STAKED, "active", 0, false),
+        (3, "other", "active", 1, false),
+        (0, STAKED, "active", 110, false),
+        (0, STAKED, "inactive", 110, true),
+    ] {
+        let values =
+            format!("{units}\nINTERLOCK_EPOCH={epoch} STATE={state}\nidentity() {{ echo {identity}; }}");
+        assert_eq!(run(&host, "keyfile", "keyfile/check.sh", &values).0, Some(code), "{values}");
+        assert_eq!(log().contains("SIGKILL keyfile@follower"), is_stopped, "{values}");
+        assert_eq!(start(&host, "follower").is_err(), is_stopped, "{values}");
     }
 }
 

@@ -20,6 +20,7 @@ done
 case $chain in
   agave | firedancer) user=solana ;;
   bnb) user=bsc ;;
+  keyfile) user=avalanche ;;
   substrate) user=polkadot ;;
   *) user=$chain ;;
 esac
@@ -36,6 +37,7 @@ for key in /etc/near/validator_key.json /etc/polkadot/session-keys/6772616e /etc
   /etc/hyperliquid/non-validator.json "$CONFIG/id-secp"; do
   echo secret | place 644 "$key"
 done
+for role in validator follower; do echo "$role" | place 644 "/etc/avalanchego/$role/staker.key"; done
 echo KEYSTORE_PASSWORD=secret | place 644 "$ENVIRONMENT"
 echo 'self_address = ""' | place 644 "$CONFIG/node.toml"
 printf '[Service]\nExecStart=/usr/bin/polkadot\n' > /etc/systemd/system/polkadot-sync.service

@@ -231,7 +231,7 @@ macro_rules! contracts {
     };
 }
 
-contracts!(agave, aptos, avalanche, bnb, firedancer, hyperliquid, monad, near, substrate, sui);
+contracts!(agave, aptos, avalanche, bnb, firedancer, hyperliquid, keyfile, monad, near, substrate, sui);
 
 #[test]
 fn each_shipped_hook_set_has_a_contract_test() {

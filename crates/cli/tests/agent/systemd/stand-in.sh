@@ -70,6 +70,7 @@ case "$*" in
   */metrics) echo "last_executed_checkpoint_timestamp_ms ${now}000" ;;
   */v1) echo "{\"ledger_timestamp\":\"${now}000000\"}" ;;
   *eth_getBlockByNumber*) printf '{"timestamp":"0x%x"}\n' "$now" ;;
+  *info.getNodeID*) if flock --shared --nonblock running true; then echo '{"nodeID":"REST"}'; else echo '{"nodeID":"PUB"}'; fi ;;
   *exchangeStatus*) echo "{\"time\":${now}000}" ;;
   --ip*) printf 'self_address = "%s"\nself_name_record_sig = "15e0"\n' "$2" ;;
   *) exit 2 ;;

@@ -6,7 +6,7 @@ argument_specs:
         description: The folder of your chain in C(deploy/agent). With C(other), all hooks are yours.
         type: str
         required: true
-        choices: [agave, aptos, avalanche, bnb, firedancer, hyperliquid, monad, near, other, substrate, sui]
+        choices: [agave, aptos, avalanche, bnb, firedancer, hyperliquid, keyfile, monad, near, other, substrate, sui]
       interlock_agent_files:
         description: The folder with your C(.conf), units and hooks, on the machine that runs Ansible.
         type: path
