@@ -183,6 +183,10 @@ fn read_line(
     if tap.kind == "raw_bytes" && sign_bytes.starts_with(RAW_BYTES_PREFIX) {
         return Ok(None);
     }
+    // If a bare extension is a vote, it does not match its kind below.
+    if tap.kind == "bare_extension" && read_sign_bytes(&sign_bytes).is_err() {
+        return Ok(None);
+    }
     let signed = read_sign_bytes(&sign_bytes).map_err(|source| HistoryError::SignBytes {
         path: path.to_owned(),
         line,

@@ -2,6 +2,8 @@
 
 use ed25519_dalek::VerifyingKey;
 use k256::ecdsa::signature::Verifier as _;
+use k256::ecdsa::signature::hazmat::PrehashVerifier as _;
+use sha3::{Digest as _, Keccak256};
 
 /// A public key, as the key file of a CometBFT node has it.
 #[derive(Debug, Clone, Copy)]
@@ -10,6 +12,8 @@ pub enum ValidatorKey {
     Ed25519(VerifyingKey),
     /// 33 bytes.
     Secp256k1(k256::ecdsa::VerifyingKey),
+    /// 65 bytes. A signature is over Keccak-256, and ends with a recovery ID.
+    Polygon(k256::ecdsa::VerifyingKey),
 }
 
 impl From<VerifyingKey> for ValidatorKey {
@@ -24,6 +28,9 @@ impl ValidatorKey {
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         match <&[u8; 32]>::try_from(bytes) {
             Ok(bytes) => VerifyingKey::from_bytes(bytes).ok().map(Self::Ed25519),
+            Err(_) if bytes.len() == 65 => {
+                k256::ecdsa::VerifyingKey::from_sec1_bytes(bytes).ok().map(Self::Polygon)
+            }
             Err(_) => k256::ecdsa::VerifyingKey::from_sec1_bytes(bytes).ok().map(Self::Secp256k1),
         }
     }
@@ -35,6 +42,10 @@ impl ValidatorKey {
                 .is_ok_and(|signature| key.verify_strict(message, &signature).is_ok()),
             Self::Secp256k1(key) => k256::ecdsa::Signature::from_slice(signature)
                 .is_ok_and(|signature| key.verify(message, &signature).is_ok()),
+            Self::Polygon(key) => k256::ecdsa::Signature::from_slice(
+                &signature[..signature.len().saturating_sub(1)],
+            )
+            .is_ok_and(|signature| key.verify_prehash(&Keccak256::digest(message), &signature).is_ok()),
         }
     }
 }

@@ -47,8 +47,8 @@ pub struct Signed {
     pub sign_bytes: Vec<u8>,
     pub signature: Vec<u8>,
     pub timestamp: Timestamp,
-    /// The vote extension, and its signature.
-    pub extension: Option<(ExtensionSignBytes, Vec<u8>)>,
+    /// The vote extensions, each with its signature.
+    pub extensions: Vec<(ExtensionSignBytes, Vec<u8>)>,
     /// That of its [`Pending`].
     pub(crate) serial: u64,
 }
@@ -133,11 +133,11 @@ impl Key {
     pub fn prepare(&self, message: &BftMessage) -> Option<Prepared> {
         let Private::Outside(key) = &self.private else { return None };
         let mut messages = vec![message.sign_bytes(message.intent().timestamp()?)];
-        messages.extend(message.extension().map(|extension| extension.as_bytes().to_vec()));
+        messages.extend(message.extensions().iter().map(|extension| extension.as_bytes().to_vec()));
         key.prepare(messages)
     }
 
-    /// Signs the pending message with the timestamp of the permit, and its vote extension.
+    /// Signs the pending message with the timestamp of the permit, and its vote extensions.
     ///
     /// # Errors
     /// If the permit or the mark is for another key or message, or if a key store fails. The mark stays.
@@ -164,16 +164,13 @@ impl Key {
         let without_time = intent.timestamp().is_none().then_some(NO_TIME);
         let timestamp = permit.timestamp().or(without_time).ok_or(SignError::NoTimestamp { asked })?;
         let sign_bytes = message.sign_bytes(timestamp);
-        let extension = match &message {
-            Slashable::Bft(message) => message.extension(),
-            Slashable::Ethereum(_) => None,
+        let extensions = match &message {
+            Slashable::Bft(message) => message.extensions(),
+            Slashable::Ethereum(_) => Vec::new(),
         };
-        let Some(extension) = extension else {
-            let [signature] = self.sign_together([&sign_bytes]).await?;
-            return Ok(Signed { sign_bytes, signature, timestamp, extension: None, serial });
-        };
-        let [signature, other] = self.sign_together([&sign_bytes, extension.as_bytes()]).await?;
-        Ok(Signed { sign_bytes, signature, timestamp, extension: Some((extension, other)), serial })
+        let (signature, others) = self.sign_together(&sign_bytes, &extensions).await?;
+        let extensions = extensions.into_iter().zip(others).collect();
+        Ok(Signed { sign_bytes, signature, timestamp, extensions, serial })
     }
 
     /// Signs a message that cannot cause slashing.
@@ -184,7 +181,7 @@ impl Key {
         if message.protocol() != self.protocol {
             return Err(SignError::Protocol { asked: message.protocol(), ours: self.protocol });
         }
-        let [signature] = self.sign_together([message.as_bytes()]).await?;
+        let (signature, _) = self.sign_together(message.as_bytes(), &[]).await?;
         Ok(signature)
     }
 
@@ -196,22 +193,27 @@ impl Key {
         key.prove_possession()
     }
 
-    /// If the key is in memory, this does not wait.
-    async fn sign_together<const N: usize>(&self, messages: [&[u8]; N]) -> Result<[Vec<u8>; N], StoreError> {
-        match &self.private {
-            Private::InProgram => Ok(messages.map(|_| Vec::new())),
+    /// Returns the signature of the message, and one for each extension. If the key is in memory, this does not wait.
+    async fn sign_together(
+        &self,
+        message: &[u8],
+        extensions: &[ExtensionSignBytes],
+    ) -> Result<(Vec<u8>, Vec<Vec<u8>>), StoreError> {
+        let mut messages = vec![message.to_vec()];
+        messages.extend(extensions.iter().map(|extension| extension.as_bytes().to_vec()));
+        let mut signatures = match &self.private {
+            Private::InProgram => vec![Vec::new(); messages.len()],
             // The bytes of a generic message may be a vote of any chain.
             _ if self.protocol == Protocol::Generic => {
-                Err(StoreError::Declined("only its own program signs with a generic key".to_owned()))
+                return Err(StoreError::Declined("only its own program signs with a generic key".to_owned()));
             }
-            Private::Memory(key) => Ok(messages.map(|message| key.sign(message))),
-            Private::Outside(key) => {
-                let signatures = key.sign(Authorized(messages.map(<[u8]>::to_vec).into())).await?;
-                signatures
-                    .try_into()
-                    .map_err(|_| StoreError::Unavailable("a signature is missing".to_owned()))
-            }
+            Private::Memory(key) => messages.iter().map(|message| key.sign(message)).collect(),
+            Private::Outside(key) => key.sign(Authorized(messages)).await?,
+        };
+        if signatures.len() != 1 + extensions.len() {
+            return Err(StoreError::Unavailable("a signature is missing".to_owned()));
         }
+        Ok((signatures.remove(0), signatures))
     }
 }
 

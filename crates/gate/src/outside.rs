@@ -24,7 +24,7 @@ pub trait OutsideKey: fmt::Debug + Send + Sync {
 /// Dropping it cancels the work of [`OutsideKey::prepare`], unless a signature has used that work.
 pub type Prepared = Box<dyn Send>;
 
-/// Bytes that have passed the checks of the gate: one message, or a vote and its extension.
+/// Bytes that have passed the checks of the gate: one message, or a vote and its extensions.
 #[derive(Debug)]
 pub struct Authorized(pub(crate) Vec<Vec<u8>>);
 

@@ -25,7 +25,7 @@ use zeroize::Zeroizing;
 /// Types of private keys. Their public keys have `PubKey` instead of `PrivKey`.
 const ED25519: &str = "tendermint/PrivKeyEd25519";
 const SECP256K1: &str = "tendermint/PrivKeySecp256k1";
-const SECP256K1_POLYGON: &str = "comet/PrivKeySecp256k1Uncompressed";
+const SECP256K1_POLYGON: [&str; 2] = ["cometbft/PrivKeySecp256k1eth", "comet/PrivKeySecp256k1Uncompressed"];
 const ML_DSA_65: &str = "cometbft/PrivKeyMlDsa65";
 /// Interlock's own type, for a joined key whose scalar other programs would change.
 pub(super) const ED25519_SCALAR: &str = "interlock/PrivKeyEd25519Scalar";
@@ -161,7 +161,8 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
     let json: KeyJson = document::json(text).map_err(|error| malformed(error.to_string()))?;
     let kind = json.priv_key.kind.as_str();
     let public_kind = kind.replace("PrivKey", "PubKey");
-    let is_known = [ED25519, ED25519_SCALAR, SECP256K1, SECP256K1_POLYGON, ML_DSA_65].contains(&kind);
+    let is_polygon = SECP256K1_POLYGON.contains(&kind);
+    let is_known = is_polygon || [ED25519, ED25519_SCALAR, SECP256K1, ML_DSA_65].contains(&kind);
     if !is_known || json.pub_key.as_ref().is_some_and(|key| key.kind != public_kind) {
         return Err(KeyFileError::Kind { path: path.to_owned(), found: kind.to_owned() });
     }
@@ -196,7 +197,7 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
         let key = key.map_err(|_| malformed("priv_key is no secp256k1 key of 32 bytes".to_owned()))?;
         let public = json.pub_key.as_ref().and_then(|key| decode(key.value.as_str()));
         let is_uncompressed = public.is_some_and(|public| public.len() == UNCOMPRESSED_BYTES);
-        if kind == SECP256K1_POLYGON || is_uncompressed {
+        if is_polygon || is_uncompressed {
             SecretKey::Secp256k1Ethereum(key)
         } else {
             SecretKey::Secp256k1(key)

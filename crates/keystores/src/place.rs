@@ -31,6 +31,10 @@ pub(crate) trait StoreFields: fmt::Debug + fmt::Display {
         None
     }
 
+    fn message_max_bytes(&self) -> usize {
+        usize::MAX
+    }
+
     fn token(&self, _renews: bool) -> Option<Result<Token, StoreError>> {
         None
     }
@@ -122,6 +126,11 @@ impl KeyPlace {
     /// What will stop the key later, if these settings stay.
     pub fn warning(&self) -> Option<String> {
         self.fields().warning()
+    }
+
+    /// The longest message that this type of store signs with an Ed25519 key, as far as its settings show.
+    pub fn message_max_bytes(&self) -> usize {
+        self.fields().message_max_bytes()
     }
 
     /// Finds out when the token for the key store ends. With `renews`, renews it first. Blocks. `None`: the store needs

@@ -90,6 +90,10 @@ impl StoreFields for YubihsmKey {
         let connector = self.connector().map_err(failed)?;
         Ok(Opened::Outside(Box::new(YubihsmStore::new(self.clone(), connector))))
     }
+
+    fn message_max_bytes(&self) -> usize {
+        MESSAGE_MAX_BYTES
+    }
 }
 
 impl YubihsmKey {

@@ -106,11 +106,11 @@ impl BftMessage {
         }
     }
 
-    /// The vote extension. It cannot cause slashing, but is signed only together with its vote.
-    pub fn extension(&self) -> Option<ExtensionSignBytes> {
+    /// The vote extensions. They cannot cause slashing, but are signed only together with their vote.
+    pub fn extensions(&self) -> Vec<ExtensionSignBytes> {
         match self {
-            Self::Vote(vote) => vote.extension_sign_bytes(),
-            Self::Proposal(_) | Self::Tezos(_) | Self::Generic(_) => None,
+            Self::Vote(vote) => vote.extensions(),
+            Self::Proposal(_) | Self::Tezos(_) | Self::Generic(_) => Vec::new(),
         }
     }
 }

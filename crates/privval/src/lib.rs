@@ -41,7 +41,7 @@ pub use peer_id::PeerId;
 #[cfg(feature = "connection")]
 pub use secret_connection::{HandshakeError, SecretConnection};
 pub use sign_bytes::{
-    CanonicalExtension, CanonicalProposal, CanonicalVote, SignBytesError, decode_canonical_extension,
-    decode_canonical_proposal, decode_canonical_vote, decode_raw_bytes, proposal_sign_bytes,
-    raw_bytes_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
+    CanonicalExtension, CanonicalProposal, CanonicalVote, SignBytesError, could_be_consensus_message,
+    decode_canonical_extension, decode_canonical_proposal, decode_canonical_vote, decode_raw_bytes,
+    proposal_sign_bytes, raw_bytes_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
 };

@@ -88,7 +88,9 @@ impl PubKeyResponse {
     pub fn found(pub_key: PublicKey) -> Self {
         let (pub_key_type, pub_key_bytes) = match &pub_key.kind {
             Some(PublicKeyKind::Ed25519(bytes)) => ("ed25519", bytes.clone()),
-            Some(PublicKeyKind::Secp256k1(bytes)) => ("secp256k1", bytes.clone()),
+            Some(PublicKeyKind::Secp256k1(bytes) | PublicKeyKind::Secp256k1Uncompressed(bytes)) => {
+                ("secp256k1", bytes.clone())
+            }
             Some(PublicKeyKind::MlDsa65(bytes)) => ("ml_dsa_65", bytes.clone()),
             None => ("", Vec::new()),
         };
@@ -228,7 +230,7 @@ pub struct RemoteSignerError {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PublicKey {
     /// `None` for an unknown type.
-    #[prost(oneof = "PublicKeyKind", tags = "1, 2, 4")]
+    #[prost(oneof = "PublicKeyKind", tags = "1, 2, 3, 4")]
     pub kind: Option<PublicKeyKind>,
 }
 
@@ -238,7 +240,7 @@ impl PublicKey {
     }
 }
 
-/// The key types of v0.38, and one of v0.40.
+/// The key types of v0.38, one of Polygon's fork, and one of v0.40.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum PublicKeyKind {
     /// 32 bytes.
@@ -247,6 +249,9 @@ pub enum PublicKeyKind {
     /// 33 bytes, compressed.
     #[prost(bytes, tag = "2")]
     Secp256k1(Vec<u8>),
+    /// 65 bytes. Only Polygon's fork has this type under this number.
+    #[prost(bytes, tag = "3")]
+    Secp256k1Uncompressed(Vec<u8>),
     /// 1,952 bytes.
     #[prost(bytes, tag = "4")]
     MlDsa65(Vec<u8>),
@@ -298,6 +303,12 @@ pub struct Vote {
     /// Present in every signed precommit for a block, even if the extension is empty. Never present otherwise.
     #[prost(bytes = "vec", tag = "10")]
     pub extension_signature: Vec<u8>,
+    /// `non_rp_extension` of Polygon's fork: a second extension, which is signed without height, round or chain ID.
+    #[prost(bytes = "vec", tag = "11")]
+    pub bare_extension: Vec<u8>,
+    /// In that fork, it is present together with `extension_signature`.
+    #[prost(bytes = "vec", tag = "12")]
+    pub bare_extension_signature: Vec<u8>,
 }
 
 impl Vote {

@@ -93,6 +93,12 @@ pub fn vote_extension_sign_bytes(chain_id: &str, vote: &Vote) -> Vec<u8> {
     .encode_length_delimited_to_vec()
 }
 
+/// Whether the bytes begin with the length of their rest. All votes, proposals and extensions do, on each chain and in
+/// each version. So other bytes are none of them.
+pub fn could_be_consensus_message(mut bytes: &[u8]) -> bool {
+    prost::decode_length_delimiter(&mut bytes).is_ok_and(|length| length == bytes.len())
+}
+
 /// Celestia's prefix for raw bytes. With it, they can never be a consensus message.
 const RAW_BYTES_PREFIX: &[u8] = b"COMET::RAW_BYTES::SIGN";
 

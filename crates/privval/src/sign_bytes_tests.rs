@@ -24,6 +24,7 @@ fn precommit() -> Vote {
         validator_index: 3,
         signature: vec![2; 64],
         extension_signature: vec![3; 64],
+        ..Vote::default()
     }
 }
 

@@ -23,7 +23,8 @@ pub struct HolderSignature {
     /// The signature of the message with [`Self::timestamp`].
     pub signature: Vec<u8>,
     pub timestamp: Timestamp,
-    /// The signature of the vote extension. Only precommits for a block have one; otherwise empty.
+    /// The signature of the vote extension. Only precommits for a block have one; otherwise empty. On Polygon, that of
+    /// the second extension follows it.
     pub extension_signature: Vec<u8>,
 }
 

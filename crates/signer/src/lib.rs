@@ -53,4 +53,6 @@ pub use run::{
     needs_restart,
 };
 pub use sign::SignatureLogError;
-pub use validator::{NodeHome, PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};
+pub use validator::{
+    NodeHome, PublicKeyError, Validator, ValidatorError, comet_address, has_setting, parse_public_key,
+};

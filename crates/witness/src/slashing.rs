@@ -1,19 +1,17 @@
 //! Asks a Cosmos SDK chain how near a validator is to its jail, and why it has left the set.
 //!
-//! Source: `x/slashing/types/keys.go`, `x/slashing/keeper/infractions.go` and `x/staking/types/keys.go`; for
-//! Initia, `x/mstaking/keeper/keeper.go`.
+//! Source: `x/slashing/types/keys.go`, `x/slashing/keeper/infractions.go` and `x/staking/types/keys.go`.
 
 use crate::rpc::CometNode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use interlock_messages::cometbft::chains::{CHAINS, StakingStore, USUAL};
 use interlock_proto::v1::{Downtime, Standing};
 use prost::Message;
 use serde::Deserialize;
 
 /// The SDK writes a fraction as a whole number of these parts.
 const ONE: u128 = 1_000_000_000_000_000_000;
-/// The stores that can have the validators. Initia has the second one.
-const STAKING_STORES: [&str; 2] = ["staking", "mstaking"];
 /// A consumer chain does not learn of an unjail. So an older jail says nothing about the present.
 const CONSUMER_JAIL_SECONDS: i64 = 7 * 86_400;
 
@@ -111,9 +109,13 @@ impl Application<'_> {
             return Ok(Standing::Tombstoned);
         }
 
-        for store in STAKING_STORES {
-            let Some(operator) = self.stored(store, 0x22, address).await? else { continue };
-            return Ok(match decode(self.stored(store, 0x21, &operator).await?)? {
+        // A test network can have any chain ID, so each known store is tried.
+        let others =
+            CHAINS.iter().map(|chain| chain.staking_store).filter(|store| *store != USUAL.staking_store);
+        let stores: Vec<StakingStore> = [USUAL.staking_store].into_iter().chain(others).collect();
+        for StakingStore { name, has_lengths } in stores {
+            let Some(operator) = self.stored(name, 0x22, has_lengths, address).await? else { continue };
+            return Ok(match decode(self.stored(name, 0x21, has_lengths, &operator).await?)? {
                 Some(Validator { jailed: true }) => Standing::Jailed,
                 Some(_) => Standing::NotInSet,
                 None => Standing::Unspecified,
@@ -129,12 +131,18 @@ impl Application<'_> {
     }
 
     async fn signing_info(&self, address: &[u8]) -> Result<Option<SigningInfo>, QueryError> {
-        decode(self.stored("slashing", 0x01, address).await?)
+        decode(self.stored("slashing", 0x01, true, address).await?)
     }
 
-    async fn stored(&self, store: &str, prefix: u8, address: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {
+    async fn stored(
+        &self,
+        store: &str,
+        prefix: u8,
+        has_length: bool,
+        address: &[u8],
+    ) -> Result<Option<Vec<u8>>, QueryError> {
         let length = address.len().try_into().map_err(invalid)?;
-        let head: &[u8] = if store == "mstaking" { &[prefix] } else { &[prefix, length] };
+        let head: &[u8] = if has_length { &[prefix, length] } else { &[prefix] };
         self.query(&format!("/store/{store}/key"), &[head, address].concat()).await
     }
 

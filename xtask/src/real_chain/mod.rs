@@ -35,6 +35,9 @@ pub(crate) struct Options {
     /// Version of the nodes, with an Ed25519 key. Default: nodes of 0.38 with vote extensions, and a secp256k1 key
     #[arg(long, value_name = "VERSION")]
     cometbft: Option<String>,
+    /// Nodes of Polygon's fork, with its keys and its second vote extension
+    #[arg(long, conflicts_with_all = ["cometbft", "split", "slow", "upgrade_from"])]
+    polygon: bool,
     /// Split the key over three machines. Each is killed once, a vote is asked twice, and new shares replace a machine
     #[arg(long)]
     split: bool,
@@ -60,11 +63,17 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     let profile = if options.release { Profile::Release } else { Profile::Dev };
     let interlock = program::build("interlock", profile)?;
     let named = options.cometbft.as_ref().map(|version| format!("v{}", version.trim_start_matches('v')));
-    let version = named.as_deref().unwrap_or(cometbft::VERSION);
+    let built = if options.polygon { "polygon" } else { cometbft::VERSION };
+    let version = named.as_deref().unwrap_or(built);
     let progress = Progress { started, version };
     progress.say("installing CometBFT (minutes the first time)");
     let node = match &named {
         Some(version) => cometbft::install(&target.join("chains"), version)?,
+        None if options.polygon => {
+            let node = target.join("chains/polygon");
+            go::build("polygon", &node)?;
+            node
+        }
         None => {
             let key = if options.split { "-ed25519" } else { "" };
             let extensions = if options.slow { "-oracle" } else { "" };

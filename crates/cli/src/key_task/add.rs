@@ -4,7 +4,7 @@
 //! and the old node has lost its key file. A position counts only in the run that has read it.
 
 use super::error::{NodeProblem, TaskError};
-use super::node::{Node, Switch};
+use super::node::{Node, Switch, need_text};
 use super::options::Options;
 use super::secrets::{Secrets, Source, digest_of, public_key_in};
 use super::shell::each;
@@ -17,6 +17,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::KeyState;
 use interlock_core::PublicKey;
+use interlock_messages::cometbft::chains::Chain;
 use interlock_proto::v1;
 use interlock_signer::comet_rpc::CometNode;
 use interlock_signer::{comet_address, parse_public_key};
@@ -36,6 +37,11 @@ struct Move<'a> {
 
 pub(super) async fn run(task: &Task, options: &Options) -> Result<(), CliError> {
     output::note("1. Checking the machines");
+    let chain = Chain::find(&task.chain_id, &[]);
+    for need in chain.needs {
+        output::note(&format!("on {}, {}", chain.name, need_text(need)));
+    }
+
     let record = task.record().await?;
     let machines = signers::look(task).await?;
     let mut deliveries = signers::plan(task, &machines, &options.authority).await?;

@@ -35,6 +35,7 @@ pub(super) async fn run(task: &Task, homes: &[String]) -> Result<(), CliError> {
             return Err(node.wrong(NodeProblem::NoSigner).into());
         }
         node.require_no_key(task, &record.public_key).await?;
+        node.require_needs(task, &record.public_key).await?;
     }
 
     let deadline = Instant::now() + PATIENCE;

@@ -105,6 +105,8 @@ pub(super) enum NodeProblem {
         "has settings that this script cannot change: leave out --service, and connect the nodes yourself"
     )]
     NotEditable,
+    #[error("is not ready for its chain: {0}")]
+    Needs(String),
     #[error("runs as {0}: correct --service")]
     OtherService(String),
     #[error("cannot show its own stop: give another node as --comet-rpc")]

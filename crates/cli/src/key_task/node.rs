@@ -5,10 +5,12 @@ use super::error::{NodeProblem, TaskError};
 use super::machine::Machine;
 use super::options::Options;
 use super::shell::Word;
+use crate::output;
 use crate::setup::is_local;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_signer::{Address, NodeHome};
+use interlock_messages::cometbft::chains::{Chain, Check, Need};
+use interlock_signer::{Address, NodeHome, has_setting};
 use std::path::Path;
 use std::str::FromStr;
 
@@ -51,18 +53,19 @@ impl NodePlace {
 pub(super) struct Node {
     pub(super) place: NodePlace,
     pub(super) settings: NodeHome,
+    chain: &'static Chain,
     text: String,
 }
 
 impl Node {
     pub(super) async fn read(task: &Task, place: NodePlace) -> Result<Self, TaskError> {
         let text = task.shell.call("show", &place.host, &[&place.config_path()]).await?;
-        Self::parse(place, text)
+        Self::parse(place, text, &task.chain_id)
     }
 
-    pub(super) fn parse(place: NodePlace, text: String) -> Result<Self, TaskError> {
+    pub(super) fn parse(place: NodePlace, text: String, chain_id: &str) -> Result<Self, TaskError> {
         match NodeHome::parse(Path::new(&place.home), &text) {
-            Ok(settings) => Ok(Self { place, settings, text }),
+            Ok(settings) => Ok(Self { place, chain: settings.chain(chain_id), settings, text }),
             Err(error) => Err(TaskError::RemoteFile {
                 path: place.config_path(),
                 host: place.host,
@@ -75,11 +78,43 @@ impl Node {
         TaskError::Node { node: self.place.to_string(), problem }
     }
 
-    pub(super) async fn require_no_key(&self, task: &Task, public_key: &[u8]) -> Result<(), TaskError> {
+    /// The files of this node that have the private key.
+    async fn copies(&self, task: &Task, public_key: &[u8]) -> Result<String, TaskError> {
         let public_key = BASE64.encode(public_key);
         let words = [Word::Remote(&self.place.home), Word::Quoted(&public_key)];
-        let copies = task.shell.call_with("copies", &self.place.host, &words, "").await?;
-        if copies.is_empty() {
+        task.shell.call_with("copies", &self.place.host, &words, "").await
+    }
+
+    /// Checks what the chain needs beyond CometBFT, and names what files do not show.
+    pub(super) async fn require_needs(&self, task: &Task, public_key: &[u8]) -> Result<(), TaskError> {
+        let NodePlace { host, home } = &self.place;
+        for need in self.chain.needs {
+            let is_met = match need.check {
+                Check::Setting { file, path, value } => has_setting(
+                    &task.shell.call("show", host, &[&format!("{home}/{file}")]).await?,
+                    path,
+                    value,
+                ),
+                Check::AnyKey => {
+                    let key_file = self.settings.key_file.to_string_lossy();
+                    !task.shell.call("digest", host, &[&key_file]).await?.is_empty()
+                }
+                Check::ValidatorKey => !self.copies(task, public_key).await?.is_empty(),
+                Check::NoOption(_) | Check::ByHand => {
+                    output::note(&format!("not checked on {}: {}", self.place, need_text(need)));
+                    true
+                }
+            };
+            if !is_met {
+                return Err(self.wrong(NodeProblem::Needs(need_text(need))));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn require_no_key(&self, task: &Task, public_key: &[u8]) -> Result<(), TaskError> {
+        let copies = self.copies(task, public_key).await?;
+        if copies.is_empty() || self.chain.keeps_validator_key() {
             Ok(())
         } else {
             Err(self.wrong(NodeProblem::HasKey(copies.trim().replace('\n', ", "))))
@@ -110,9 +145,9 @@ impl Node {
             return Err(NodeProblem::ChecksHeight);
         }
         let mut expected: toml::Table = self.text.parse().map_err(|_| NodeProblem::NotEditable)?;
-        // With an identity in it, the two sides have different addresses. Sei has other settings.
+        // With an identity in it, the two sides have different addresses.
         let is_plain = matches!(address, Address::Tcp { peer_id: None, .. } | Address::Unix { .. });
-        if !is_plain || expected.contains_key("priv-validator") {
+        if !is_plain || !self.chain.connects_as_usual() {
             return Err(NodeProblem::NotEditable);
         }
         if *signer_address == address.to_string() {
@@ -134,6 +169,10 @@ impl Node {
         expected.insert(SETTING.to_owned(), value);
         if text.parse().ok() == Some(expected) { Ok(Some(text)) } else { Err(NodeProblem::NotEditable) }
     }
+}
+
+pub(super) fn need_text(need: &Need) -> String {
+    format!("{}. Otherwise {}", need.remedy, need.harm)
 }
 
 /// A node that `--service` connects to the signer on its machine.

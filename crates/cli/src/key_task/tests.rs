@@ -108,7 +108,7 @@ fn an_update_knows_what_a_reload_cannot_change() {
 }
 
 fn node(text: &str) -> Node {
-    Node::parse("a:/home".parse().unwrap(), text.to_owned()).unwrap()
+    Node::parse("a:/home".parse().unwrap(), text.to_owned(), "chain-1").unwrap()
 }
 
 proptest! {
@@ -135,6 +135,16 @@ fn a_node_that_would_not_sign_is_found_before_the_stop() {
         ("[rpc]\npriv_validator_laddr = ''", NodeProblem::NotEditable),
     ] {
         assert_eq!(node(text).with_signer(&"tcp://127.0.0.1:1".parse().unwrap()), Err(problem));
+    }
+    for (chain_id, is_editable) in
+        [("namada.5f", false), ("story-1", false), ("heimdallv2-137", false), ("bbn-1", true)]
+    {
+        let node = Node::parse("a:/home".parse().unwrap(), String::new(), chain_id).unwrap();
+        assert_eq!(
+            node.with_signer(&"tcp://127.0.0.1:1".parse().unwrap()).is_ok(),
+            is_editable,
+            "{chain_id}"
+        );
     }
     let own = node("[rpc]\nladdr = 'tcp://0.0.0.0:5'");
     assert!(own.serves("http://a:5/") && !own.serves("http://a:55") && !own.serves("http://b:5"));

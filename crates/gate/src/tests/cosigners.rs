@@ -45,7 +45,7 @@ fn bytes(item: &Item) -> Vec<u8> {
         Item::Trial => TRIAL.to_vec(),
         Item::RawBytes => raw_bytes().as_bytes().to_vec(),
         Item::Message(sample) => sample.cometbft(TIME.seconds).sign_bytes(TIME),
-        Item::Extension(sample) => sample.cometbft(TIME.seconds).extension().unwrap().as_bytes().to_vec(),
+        Item::Extension(sample) => sample.cometbft(TIME.seconds).extensions()[0].as_bytes().to_vec(),
         Item::Garbage => [TRIAL, b"!"].concat(),
     }
 }

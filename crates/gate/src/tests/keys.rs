@@ -141,13 +141,13 @@ async fn check_signature(key: &Key, place: Place, sample: Sample) -> Vec<Vec<u8>
         return Vec::new();
     }
 
-    let Signed { sign_bytes, signature, timestamp, extension, .. } = result.unwrap();
+    let Signed { sign_bytes, signature, timestamp, mut extensions, .. } = result.unwrap();
     assert!(approved.intent().timestamp().is_none_or(|approved| approved == timestamp), "{key:?}");
     assert_eq!(sign_bytes, approved.sign_bytes(timestamp), "{key:?} {sample:?}");
     assert!(key.public_key().verify(&sign_bytes, &signature), "{key:?} {sample:?}");
-    assert_eq!(extension.is_some(), is_cometbft_vote && sample.kind == 2, "{key:?} {sample:?}");
+    assert_eq!(extensions.len(), usize::from(is_cometbft_vote && sample.kind == 2), "{key:?} {sample:?}");
 
-    let Some((extension, signature)) = extension else { return vec![sign_bytes] };
+    let Some((extension, signature)) = extensions.pop() else { return vec![sign_bytes] };
     assert!(key.public_key().verify(extension.as_bytes(), &signature), "{key:?}");
     vec![sign_bytes, extension.as_bytes().to_vec()]
 }

@@ -118,6 +118,10 @@ impl StoreFields for AwsKey {
         Ok(Opened::Outside(Box::new(Kms { fields: self.clone(), server: None, public_key: None })))
     }
 
+    fn message_max_bytes(&self) -> usize {
+        MESSAGE_BYTES_MAX
+    }
+
     fn warning(&self) -> Option<String> {
         match &self.source {
             Source::Variables { session_token: Some(name), .. } => Some(format!(

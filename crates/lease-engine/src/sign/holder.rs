@@ -48,15 +48,18 @@ impl LeasedSigner {
 fn fitting(mut made: HolderSignature, message: &BftMessage, key: &SchemeKey) -> Option<HolderSignature> {
     let is_by_key = |bytes: &[u8], signature: &[u8]| key.verify(bytes, signature);
     let fits = is_by_key(&message.sign_bytes(made.timestamp), &made.signature);
-    let fits_extension = match message.extension() {
-        Some(extension) => is_by_key(extension.as_bytes(), &made.extension_signature),
-        None => {
-            // A node panics if it gets an extension signature that it did not request.
-            made.extension_signature.clear();
-            true
-        }
-    };
-    (fits && fits_extension).then_some(made)
+    let extensions = message.extensions();
+    if extensions.is_empty() {
+        // A node panics if it gets an extension signature that it did not request.
+        made.extension_signature.clear();
+    }
+
+    // All signatures of a CometBFT key have the same length.
+    let mut signatures = made.extension_signature.chunks(made.signature.len().max(1));
+    let fits_extensions = extensions
+        .iter()
+        .all(|extension| is_by_key(extension.as_bytes(), signatures.next().unwrap_or_default()));
+    (fits && fits_extensions && signatures.next().is_none()).then_some(made)
 }
 
 #[cfg(test)]

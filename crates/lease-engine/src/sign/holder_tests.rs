@@ -66,9 +66,10 @@ fn made(message: &BftMessage) -> HolderSignature {
         signature: sign(&message.sign_bytes(timestamp)),
         timestamp,
         extension_signature: message
-            .extension()
-            .map(|extension| sign(extension.as_bytes()))
-            .unwrap_or_default(),
+            .extensions()
+            .iter()
+            .flat_map(|extension| sign(extension.as_bytes()))
+            .collect(),
     }
 }
 

@@ -326,15 +326,13 @@ impl LeasedSigner {
         let signed = self.key.sign(pending, permit).await?;
         self.health.record_signature(since.elapsed());
         state.watermark.signed(&signed);
-        let Signed { sign_bytes, signature, timestamp, extension, .. } = signed;
+        let Signed { sign_bytes, signature, timestamp, extensions, .. } = signed;
         self.record(kind_of(&request.intent), Some(position), &sign_bytes, &signature)?;
-        let extension_signature = match extension {
-            Some((extension, signature)) => {
-                self.record("extension", Some(position), extension.as_bytes(), &signature)?;
-                signature
-            }
-            None => Vec::new(),
-        };
+        let mut extension_signature = Vec::new();
+        for (kind, (extension, signature)) in ["extension", "bare_extension"].into_iter().zip(extensions) {
+            self.record(kind, Some(position), extension.as_bytes(), &signature)?;
+            extension_signature.extend(signature);
+        }
         in_flight.signed(position);
         let signature = HolderSignature { position, signature, timestamp, extension_signature };
         Ok(SignatureFound { signature, is_own: true })
@@ -346,14 +344,29 @@ impl LeasedSigner {
         self.held().is_some_and(|held| held_back < Some(held.epoch))
     }
 
-    /// Signs a message that needs no approval and belongs to no height. Only the holder of an active key signs it.
-    /// Guard nodes report the lease to this process, so a disconnected signer learns of a failover later.
-    pub async fn sign_as_holder(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
-        if !self.may_sign() {
-            let rule = Rule::HolderMatches;
-            let text = format!("{rule}: only the holder signs raw bytes, and this signer is not the holder");
-            return Err(Refused::NoLease { text, may_change: true });
+    /// Signs bytes that need no approval and belong to no height. Any signer of an active key does so, because the
+    /// program that asks stays with its validator node when the lease moves.
+    pub async fn sign_raw_bytes(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
+        let since = Instant::now();
+        let signed = self.sign_without_approval(message).await;
+        if signed.is_err() {
+            self.metrics.all.decided(&signed, since.elapsed());
         }
+        signed
+    }
+
+    async fn sign_without_approval(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
+        let refused =
+            |rule: Rule, text| Refused::NoLease { text: format!("{rule}: {text}"), may_change: true };
+        // Guard nodes report the state to this process, so a disconnected signer learns of a freeze later.
+        if !self.view.borrow().as_ref().is_some_and(|view| view.active) {
+            return Err(refused(Rule::KeyActive, "no guard node has said that the key is active"));
+        }
+        // The cosigners would refuse (S8).
+        if self.is_split && !self.may_sign() {
+            return Err(refused(Rule::HolderMatches, "only the holder of a split key signs raw bytes"));
+        }
+
         let signature = self.key.sign_unslashable(message).await?;
         self.record(message.kind(), None, message.as_bytes(), &signature)?;
         Ok(signature)

@@ -49,4 +49,6 @@ pub enum RequestError {
     /// panic.
     #[error("a {what} has an extension of {extension_len} bytes; only a precommit for a block can have one")]
     UnexpectedExtension { what: &'static str, extension_len: usize },
+    #[error("the second vote extension has the form of a vote or a proposal; check the validator node")]
+    BareExtensionLikeVote,
 }

@@ -1,5 +1,6 @@
 //! CometBFT: converts the sign requests of a node (v0.34 to v0.40 and 1.0) to intents.
 
+pub mod chains;
 mod check;
 mod cosigned;
 mod error;

@@ -11,7 +11,8 @@ use super::time;
 use interlock_core::cometbft::{CometbftIntent, Position, Step, Timestamp};
 use interlock_core::{ChainId, Intent, NodeName};
 use interlock_privval::{
-    SignVoteRequest, SignedMsgType, SignedVoteResponse, Vote, vote_extension_sign_bytes, vote_sign_bytes,
+    SignVoteRequest, SignedMsgType, SignedVoteResponse, Vote, could_be_consensus_message,
+    vote_extension_sign_bytes, vote_sign_bytes,
 };
 
 /// A checked vote for which a node requested a signature.
@@ -21,6 +22,8 @@ pub struct VoteToSign {
     vote: Vote,
     /// Whether the node also needs a signature of the extension.
     with_extension: bool,
+    /// Whether it needs one of the bare extension too. Invariant: that is no consensus message then.
+    with_bare_extension: bool,
     intent: CometbftIntent,
 }
 
@@ -44,7 +47,7 @@ pub fn parse_sign_vote(
     let timestamp = time::to_core(timestamp);
     let intent = CometbftIntent { position, block, payload, timestamp, node: node.clone() };
     let with_extension = vote.needs_extension_signature() && !request.skip_extension_signing;
-    Ok(VoteToSign { chain_id: chain_id.clone(), vote, with_extension, intent })
+    Ok(VoteToSign { chain_id: chain_id.clone(), vote, with_extension, with_bare_extension: false, intent })
 }
 
 /// Replaces the timestamp in the payload, so that votes that differ only in time have the same payload.
@@ -72,6 +75,18 @@ fn sign_bytes_at(chain_id: &ChainId, vote: &Vote, timestamp: Timestamp) -> Vec<u
 }
 
 impl VoteToSign {
+    /// The same vote for a node of Polygon's fork, which also needs a signature of its bare extension. The request does
+    /// not show this need, because that extension can be empty.
+    ///
+    /// # Errors
+    /// If the bare extension could be a vote or a proposal. The node chooses its bytes, and no approval covers them.
+    pub fn with_bare_extension(self) -> Result<Self, RequestError> {
+        if could_be_consensus_message(&self.vote.bare_extension) {
+            return Err(RequestError::BareExtensionLikeVote);
+        }
+        Ok(Self { with_bare_extension: self.with_extension, ..self })
+    }
+
     pub fn intent(&self) -> Intent {
         Intent::Cometbft(self.intent.clone())
     }
@@ -97,7 +112,14 @@ impl VoteToSign {
         self.with_extension.then(|| ExtensionSignBytes(bytes()))
     }
 
-    /// The reply with the signatures of [`Self::sign_bytes`] with this timestamp and of [`Self::extension_sign_bytes`].
+    /// The bytes of [`Self::extension_sign_bytes`], and then those of the bare extension, if the node needs them.
+    pub fn extensions(&self) -> Vec<ExtensionSignBytes> {
+        let bare = self.with_bare_extension.then(|| ExtensionSignBytes(self.vote.bare_extension.clone()));
+        self.extension_sign_bytes().into_iter().chain(bare).collect()
+    }
+
+    /// The reply with the signature of [`Self::sign_bytes`] with this timestamp. `extension_signature` has the
+    /// signatures of [`Self::extensions`], one after the other.
     ///
     /// It omits the extension: the node has it, and a long one would exceed the limit of a node for replies.
     ///
@@ -116,6 +138,10 @@ impl VoteToSign {
             return Err(ReplyError::ExtensionSignature { needed, given: extension_signature.is_some() });
         }
         extension_signature.map_or(Ok(()), check_signature)?;
+        let both = extension_signature.unwrap_or_default();
+        let (first, second) =
+            both.split_at(if self.with_bare_extension { both.len() / 2 } else { both.len() });
+
         let mut validator_address = self.vote.validator_address.clone();
         validator_address.truncate(ADDRESS_BYTES);
         Ok(SignedVoteResponse::signed(Vote {
@@ -128,7 +154,9 @@ impl VoteToSign {
             validator_index: self.vote.validator_index,
             signature: signature.to_vec(),
             extension: Vec::new(),
-            extension_signature: extension_signature.unwrap_or_default().to_vec(),
+            extension_signature: first.to_vec(),
+            bare_extension: Vec::new(),
+            bare_extension_signature: second.to_vec(),
         }))
     }
 }

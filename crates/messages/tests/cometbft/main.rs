@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
+mod bare_extension;
 mod build;
+mod chains;
 mod cosigned;
 mod payload;
 mod replies;

@@ -4,6 +4,7 @@
 //! what is wrong, and what an operator should do. If something could not be checked, the finding is a warning, never
 //! good.
 
+mod chain_needs;
 mod ethereum;
 mod fork;
 mod guard;
@@ -128,6 +129,7 @@ pub async fn examine(config: &SignerConfig, surroundings: &Surroundings) -> Vec<
     own_files::check_state_dir(&config.state_dir, &mut findings);
     let keys: Vec<OwnKey> =
         config.keys.iter().map(|key| own_files::check_key(config, key, &mut findings)).collect();
+    findings.extend(config.keys.iter().filter_map(chain_needs::check_store));
     own_files::check_sections(&keys, &mut findings);
     own_files::check_clusters(&keys, &mut findings);
     leftovers::check(config, &keys, &mut findings);

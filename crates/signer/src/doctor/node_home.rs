@@ -2,12 +2,13 @@
 //! start.
 
 use crate::config::SignerConfig;
-use crate::doctor::{Finding, OwnKey, state_files};
+use crate::doctor::{Finding, OwnKey, chain_needs, state_files};
 use crate::open::noise_key;
 use crate::validator::NodeHome;
 use interlock_disk::RealDisk;
 use interlock_history::cometbft::StateForm;
 use interlock_keystores::{KeyFileError, public_half};
+use interlock_messages::cometbft::chains::Chain;
 use interlock_privval::{Address, NoiseId};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -28,8 +29,11 @@ pub(super) fn check(home: &Path, config: &SignerConfig, keys: &[OwnKey], finding
     };
     findings.push(listens(home, &node.signer_address, config));
     findings.push(double_sign_check(home, node.double_sign_check_height));
-    check_key_file(&node, keys, findings);
-    findings.push(chain_id(&node, keys));
+    let found_id = node.chain_id();
+    let chain = node.chain(found_id.as_deref().unwrap_or_default());
+    check_key_file(&node, chain, keys, findings);
+    findings.push(chain_id(&node, found_id, keys));
+    findings.extend(chain_needs::check_node(home, &node, chain, keys));
 }
 
 fn listens(home: &Path, laddr: &str, config: &SignerConfig) -> Finding {
@@ -86,7 +90,7 @@ fn double_sign_check(home: &Path, height: i64) -> Finding {
 }
 
 /// Checks whether the node still has the key, and whether it signed something that this signer does not know.
-fn check_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+fn check_key_file(node: &NodeHome, chain: &Chain, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let about = node.key_file.display();
     let found = match public_half(&node.key_file) {
         Ok(found) => found,
@@ -109,6 +113,15 @@ fn check_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>)
     // The same key may sign on several chains.
     let same: Vec<OwnKey> = keys.iter().filter(|key| key.public_key == Some(found)).cloned().collect();
     match same.first() {
+        Some(key) if chain.keeps_validator_key() => {
+            let message = format!(
+                "{} needs the key {} on the node, so the node could sign without Interlock",
+                chain.name, key.name
+            );
+            let fix = "never start this node with an empty priv_validator_laddr";
+            findings.push(Finding::warning(KEY_LEFT, about, message, fix));
+            check_state(&same, node, findings);
+        }
         Some(key) => {
             let message = format!("the node still has the key {}: it could sign without Interlock", key.name);
             let fix = "copy the file to the signer and an offline backup, then remove it from this machine";
@@ -129,13 +142,13 @@ fn check_state(keys: &[OwnKey], node: &NodeHome, findings: &mut Vec<Finding>) {
     }
 }
 
-fn chain_id(node: &NodeHome, keys: &[OwnKey]) -> Finding {
+fn chain_id(node: &NodeHome, found: Result<String, String>, keys: &[OwnKey]) -> Finding {
     let about = node.genesis_file.display();
     let chains = || match keys.len() {
         ..=8 => keys.iter().map(|key| key.chain_id.as_str()).collect::<Vec<_>>().join(", "),
         count => format!("{count} keys of other chains"),
     };
-    match node.chain_id() {
+    match found {
         Ok(chain_id) if keys.iter().any(|key| key.chain_id == chain_id) => {
             Finding::good(CHAIN_ID, about, format!("chain ID {chain_id}"))
         }

@@ -383,3 +383,59 @@ async fn a_whole_key_and_another_share_beside_a_share_are_found_by_their_content
     }
     assert_eq!(left().await, [""; 0]);
 }
+
+/// The files are those of sei-chain 6.6.2, and of the sources that the table of chains names.
+#[tokio::test]
+async fn the_traps_of_chains_are_found() {
+    use Severity::{Warning, Wrong};
+    const SEI: &str = "[priv-validator]\nladdr = 'tcp://127.0.0.1:26659'\n[consensus]\n";
+    let sei = |mode, height| {
+        ("home/config/config.toml", format!("mode = '{mode}'\n{SEI}double-sign-check-height = {height}"))
+    };
+    let namada = |laddr| ("config.toml", format!("[ledger.cometbft]\npriv_validator_laddr = '{laddr}'"));
+    let key = |seed| ("home/config/priv_validator_key.json", key_json(seed));
+    let needs = |severity| (severity, "chain-needs");
+
+    for (chain_id, file, expected) in [
+        ("pacific-1", Some(sei("validator", 0)), vec![]),
+        ("pacific-1", Some(sei("full", 0)), vec![needs(Wrong)]),
+        ("pacific-1", Some(sei("validator", 10)), vec![(Wrong, "double-sign-check")]),
+        ("namada.5f", Some(namada("tcp://127.0.0.1:26659")), vec![]),
+        ("namada.5f", Some(namada("")), vec![needs(Wrong)]),
+        ("namada.5f", None, vec![needs(Warning)]),
+        ("story-1", None, vec![needs(Wrong), needs(Warning)]),
+        ("story-1", Some(key(6)), vec![needs(Warning)]),
+        ("story-1", Some(key(5)), vec![(Wrong, "key-left"), needs(Warning)]),
+        ("heimdallv2-137", None, vec![needs(Wrong)]),
+        ("heimdallv2-137", Some(key(6)), vec![needs(Wrong)]),
+        ("heimdallv2-137", Some(key(5)), vec![(Warning, "key-left")]),
+        ("bbn-1", None, vec![needs(Warning)]),
+        ("dydx-mainnet-1", None, vec![needs(Warning)]),
+    ] {
+        let machine = Machine::new();
+        machine.change("home/config/genesis.json", "chain-1", chain_id);
+        file.iter().for_each(|(name, text)| machine.write(name, text, 0o600));
+
+        let found = machine.complaints(&[]).await.into_iter().map(|(severity, check, _)| (severity, check));
+        // The signer of this machine has another chain ID, and the node has no state file.
+        let found: Vec<_> = found.filter(|(_, check)| !["chain-id", "state-file"].contains(check)).collect();
+        assert_eq!(found, expected, "{chain_id} {file:?}");
+    }
+}
+
+#[test]
+fn a_key_store_that_is_too_small_for_the_raw_bytes_of_its_chain_is_named() {
+    let mut key = Machine::new().config().keys.remove(0);
+    let file = key.place.clone();
+    let kms =
+        "kind = 'aws_kms'\nkey_arn = 'arn:aws:kms:eu-central-1:123456789012:key/1'\ncredentials_file = 'c'";
+    let kms: interlock_keystores::KeyPlace = toml::from_str(kms).unwrap();
+
+    for (chain_id, place, is_named) in
+        [("celestia", &kms, true), ("celestia", &file, false), ("chain-1", &kms, false)]
+    {
+        (key.chain_id, key.place) = (chain_id.parse().unwrap(), place.clone());
+        let found = chain_needs::check_store(&key);
+        assert_eq!(found.is_some_and(|found| found.message.contains("4096")), is_named, "{chain_id} {place}");
+    }
+}

@@ -7,8 +7,8 @@
 mod node_home;
 mod public_key;
 
-pub use node_home::NodeHome;
 pub(crate) use node_home::read_text;
+pub use node_home::{NodeHome, has_setting};
 pub use public_key::{PublicKeyError, parse_public_key};
 
 use base64::Engine as _;

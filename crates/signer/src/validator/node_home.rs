@@ -3,6 +3,7 @@
 //! This module only reads. The locks of the node's databases show whether it is running.
 
 use interlock_document as document;
+use interlock_messages::cometbft::chains::Chain;
 use serde::Deserialize;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,14 +14,16 @@ const TEXT_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Locks of this machine, one a line.
 const LOCKS: &str = "/proc/locks";
 
-/// The relevant settings of `config.toml`. Absent fields have CometBFT's defaults.
+/// The relevant settings of `config.toml`. Absent fields have CometBFT's defaults. Sei writes names with hyphens.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct NodeToml {
     priv_validator_laddr: String,
     priv_validator_key_file: Option<PathBuf>,
     priv_validator_state_file: Option<PathBuf>,
+    #[serde(alias = "genesis-file")]
     genesis_file: Option<PathBuf>,
+    #[serde(alias = "db-dir")]
     db_dir: Option<PathBuf>,
     consensus: Consensus,
     /// Where Sei nodes have these settings.
@@ -39,6 +42,7 @@ struct SeiValidator {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Consensus {
+    #[serde(alias = "double-sign-check-height")]
     double_sign_check_height: i64,
 }
 
@@ -57,6 +61,7 @@ pub struct NodeHome {
     pub state_file: PathBuf,
     pub(crate) genesis_file: PathBuf,
     databases: PathBuf,
+    sections: Vec<String>,
 }
 
 impl NodeHome {
@@ -83,7 +88,13 @@ impl NodeHome {
             state_file: file(state_file, "data/priv_validator_state.json"),
             genesis_file: file(node.genesis_file, "config/genesis.json"),
             databases: file(node.db_dir, "data"),
+            sections: text.parse::<toml::Table>()?.into_iter().map(|(name, _)| name).collect(),
         })
+    }
+
+    /// What differs on the chain of this node.
+    pub fn chain(&self, chain_id: &str) -> &'static Chain {
+        Chain::find(chain_id, &self.sections)
     }
 
     /// The chain ID in the genesis file. The rest of that file may be very long.
@@ -97,11 +108,21 @@ impl NodeHome {
     /// example in another container or on a network file system.
     pub fn running_process(&self) -> Option<u32> {
         let locks = std::fs::read_to_string(LOCKS).ok()?;
-        let databases = std::fs::read_dir(&self.databases).ok()?;
-        databases.flatten().find_map(|database| {
+        // Newer Sei nodes have their databases one level deeper.
+        let folders = [self.databases.clone(), self.databases.join("tendermint")];
+        folders.iter().flat_map(std::fs::read_dir).flatten().flatten().find_map(|database| {
             let lock = std::fs::metadata(database.path().join("LOCK")).ok()?;
             locking_process(&locks, lock.dev(), lock.ino())
         })
+    }
+}
+
+/// Whether this TOML text has the setting of [`Check::Setting`](interlock_messages::cometbft::chains::Check::Setting).
+pub fn has_setting(text: &str, path: &[&str], value: Option<&str>) -> bool {
+    let Ok(table) = text.parse().map(toml::Value::Table) else { return false };
+    match path.iter().try_fold(&table, |table, name| table.get(name)).and_then(toml::Value::as_str) {
+        None | Some("") => false,
+        found => value.is_none() || found == value,
     }
 }
 
@@ -129,18 +150,20 @@ mod tests {
 
     #[test]
     fn an_open_database_shows_that_the_node_runs() {
-        let home = tempfile::tempdir().unwrap();
-        for directory in ["config", "data/state.db", "data/cs.wal"] {
-            std::fs::create_dir_all(home.path().join(directory)).unwrap();
+        for database in ["data/state.db", "data/tendermint/state.db"] {
+            let home = tempfile::tempdir().unwrap();
+            for directory in ["config", database, "data/cs.wal"] {
+                std::fs::create_dir_all(home.path().join(directory)).unwrap();
+            }
+            std::fs::write(home.path().join("config/config.toml"), "").unwrap();
+            let lock = std::fs::File::create(home.path().join(database).join("LOCK")).unwrap();
+            let node = NodeHome::open(home.path()).unwrap();
+            assert_eq!(node.running_process(), None);
+            lock.lock().unwrap();
+            assert_eq!(node.running_process(), Some(std::process::id()));
+            drop(lock);
+            assert_eq!(node.running_process(), None);
         }
-        std::fs::write(home.path().join("config/config.toml"), "").unwrap();
-        let lock = std::fs::File::create(home.path().join("data/state.db/LOCK")).unwrap();
-        let node = NodeHome::open(home.path()).unwrap();
-        assert_eq!(node.running_process(), None);
-        lock.lock().unwrap();
-        assert_eq!(node.running_process(), Some(std::process::id()));
-        drop(lock);
-        assert_eq!(node.running_process(), None);
     }
 
     #[test]

@@ -13,11 +13,12 @@ use serde::Deserialize;
 /// The first bytes of a public key in protobuf, as Horcrux writes it.
 const PROTOBUF_HEAD: [u8; 2] = [0x0a, 0x20];
 /// Names of the kinds of keys, as `show-validator` and key files write them.
-const TYPES: [&str; 7] = [
+const TYPES: [&str; 8] = [
     "/cosmos.crypto.ed25519.PubKey",
     "tendermint/PubKeyEd25519",
     "/cosmos.crypto.secp256k1.PubKey",
     "tendermint/PubKeySecp256k1",
+    "cometbft/PubKeySecp256k1eth",
     "comet/PubKeySecp256k1Uncompressed",
     "/cosmos.crypto.mldsa65.PubKey",
     "cometbft/PubKeyMlDsa65",

@@ -8,7 +8,7 @@ use interlock_gate::SchemeKey;
 use interlock_keystores::{KeyFileError, public_half};
 use interlock_privval::{
     BlockId, PartSetHeader, PubKeyRequest, PublicKeyKind, SignedMsgType, Timestamp, Vote,
-    vote_extension_sign_bytes,
+    vote_extension_sign_bytes, vote_sign_bytes,
 };
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -31,7 +31,11 @@ const STORY: Expected = Expected {
                 7f3b38cc5c8ed749f8e9cac447b4",
 };
 const POLYGON: Expected = Expected {
-    kinds: &["comet/PrivKeySecp256k1Uncompressed", "tendermint/PrivKeySecp256k1"],
+    kinds: &[
+        "cometbft/PrivKeySecp256k1eth",
+        "comet/PrivKeySecp256k1Uncompressed",
+        "tendermint/PrivKeySecp256k1",
+    ],
     address: "D09AD14080D4B257A819A4F579B8485BE88F086C",
     public_key: "BGLAoEbazOht3QNDxtPHx5wiCLoNnJzySm0EbSHSH5D3bYP2pv8t+GZOx7gEqxNizJVAPkN00YGeCEC9iogXgA0=",
     signature: "c874cd2f9c2f2bbd774afe776022df13d12f93788faee1f19491057bbc0db67471b6351c86897a889b042cc2ae50ca00b0f7\
@@ -106,7 +110,9 @@ async fn a_node_gets_the_key_and_the_signatures_that_its_chain_accepts() {
         else {
             panic!("no public key")
         };
-        assert_eq!(reply.pub_key.kind, Some(PublicKeyKind::Secp256k1(public_key.clone())));
+        let is_polygon = expected.address == POLYGON.address;
+        let kind = if is_polygon { PublicKeyKind::Secp256k1Uncompressed } else { PublicKeyKind::Secp256k1 };
+        assert_eq!(reply.pub_key.kind, Some(kind(public_key.clone())));
         assert_eq!((reply.pub_key_type.as_str(), &reply.pub_key_bytes), ("secp256k1", &public_key));
 
         let signed = node.vote(vote()).await.unwrap();
@@ -114,6 +120,12 @@ async fn a_node_gets_the_key_and_the_signatures_that_its_chain_accepts() {
         let extension = vote_extension_sign_bytes(CHAIN, &vote());
         let ours = SchemeKey::from_bytes(&public_key).unwrap();
         assert!(ours.verify(&extension, &signed.extension_signature));
+        assert_eq!(ours.verify(b"", &signed.bare_extension_signature), is_polygon);
+
+        // The worst possible request: the bytes of a vote that contradicts the one above.
+        let bare_extension = vote_sign_bytes(CHAIN, &Vote { block_id: BlockId::default(), ..vote() });
+        let answer = node.vote(Vote { bare_extension, ..vote() }).await;
+        assert_eq!(answer.ok().map(|signed| signed.bare_extension_signature), (!is_polygon).then(Vec::new));
         running.shutdown().await;
     }
 }

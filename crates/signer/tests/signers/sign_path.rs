@@ -442,7 +442,7 @@ async fn wrong_chains_and_malformed_requests_get_the_protocols_own_error() {
 }
 
 #[tokio::test]
-async fn raw_bytes_are_signed_by_the_holder_alone_and_are_never_a_vote() {
+async fn raw_bytes_are_signed_by_each_signer_and_are_never_a_vote() {
     let rig = Rig::new().await;
     let (signer, mut node) = rig.start_holder("alpha").await;
     let mut standby_node = Node::bind().await;
@@ -470,9 +470,11 @@ async fn raw_bytes_are_signed_by_the_holder_alone_and_are_never_a_vote() {
     let asked = rig.guard.wait("the vote", |inner| Some(inner.asked.len())).await;
     assert_eq!(asked, 1, "nothing to approve");
 
+    // The Fibre server of Celestia stays with one node. After its refused vote, the standby knows the key.
+    standby_node.vote(prevote(5, 2)).await.unwrap_err();
     let Message::SignBytesResponse(reply) = standby_node.ask(ask.clone()).await else { panic!() };
-    assert!(reply.signature.is_empty() && reply.error.unwrap().description.starts_with("R4 HolderMatches: "));
-    assert!(rig.tap("beta").is_empty());
+    rig.verify(&signed, &reply.signature);
+    assert_eq!(rig.tap("beta").len(), 1);
     // No watermark moved.
     node.vote(precommit(5, 1, b"")).await.unwrap();
     drop(signer);

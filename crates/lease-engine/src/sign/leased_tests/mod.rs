@@ -301,12 +301,12 @@ async fn only_a_standby_passes_a_signature_on_and_it_is_not_reported_as_its_own(
 }
 
 #[tokio::test]
-async fn only_the_present_holder_of_an_active_key_signs_raw_bytes() {
+async fn each_signer_of_an_active_key_signs_raw_bytes_but_only_the_holder_may_vote() {
     let world = World::new(0).await;
     let request = SignBytesRequest { value: CHAIN.into(), raw_bytes: vec![1], unique_id: vec![b'a'] };
     let raw = Unslashable::RawBytes(parse_sign_bytes(&world.signer.chain_id, &request).unwrap());
     let ours = first_view(0);
-    for (view, lease, signs) in [
+    for (view, lease, votes) in [
         (None, None, false),
         (Some(KeyView { active: false, ..ours.clone() }), Some(FIRST), false),
         (Some(KeyView { holder: Some(alpha(2)), ..ours.clone() }), None, false),
@@ -314,13 +314,15 @@ async fn only_the_present_holder_of_an_active_key_signs_raw_bytes() {
         (Some(ours), Some(FIRST), true),
     ] {
         world.view.send_replace(view.clone());
-        let found = (world.signer.lease(), world.signer.sign_as_holder(&raw).await.is_ok());
-        assert_eq!(found, (lease, signs), "{view:?}");
+        assert_eq!((world.signer.lease(), world.signer.may_sign()), (lease, votes), "{view:?}");
+        let is_active = view.as_ref().is_some_and(|view| view.active);
+        assert_eq!(world.signer.sign_raw_bytes(&raw).await.is_ok(), is_active, "{view:?}");
     }
     world.order_drain();
-    world.signer.sign_as_holder(&raw).await.unwrap_err();
+    assert!(!world.signer.may_sign());
+    world.signer.sign_raw_bytes(&raw).await.unwrap();
     world.hear(|view| view.epoch = Epoch(2));
-    world.signer.sign_as_holder(&raw).await.unwrap();
+    assert!(world.signer.may_sign());
 }
 
 #[tokio::test]

@@ -6,7 +6,8 @@ use crate::sign::{LeasedSigner, Refused, SignedReport};
 use interlock_core::NodeName;
 use interlock_gate::SchemeKey;
 use interlock_messages::cometbft::{
-    RequestError, RequestKind, error_reply, parse_sign_bytes, parse_sign_proposal, parse_sign_vote,
+    RequestError, RequestKind, VoteToSign, error_reply, parse_sign_bytes, parse_sign_proposal,
+    parse_sign_vote,
 };
 use interlock_messages::{BftMessage, Unslashable};
 use interlock_privval::{
@@ -53,8 +54,12 @@ pub(super) async fn answer(adapter: &CometAdapter, request: Message) -> Option<O
         Message::PingRequest(_) => Message::PingResponse(PingResponse {}).into(),
         Message::PubKeyRequest(request) => public_key(signer, &request.chain_id, node).into(),
         Message::SignVoteRequest(request) => {
-            let parsed = parse_sign_vote(&signer.chain_id, request, node).map(BftMessage::Vote);
-            sign(adapter, RequestKind::Vote, parsed).await
+            let mut parsed = parse_sign_vote(&signer.chain_id, request, node);
+            // Only Polygon has such keys.
+            if let SchemeKey::Secp256k1Ethereum(_) = signer.key.public_key() {
+                parsed = parsed.and_then(VoteToSign::with_bare_extension);
+            }
+            sign(adapter, RequestKind::Vote, parsed.map(BftMessage::Vote)).await
         }
         Message::SignProposalRequest(request) => {
             let parsed = parse_sign_proposal(&signer.chain_id, request, node).map(BftMessage::Proposal);
@@ -125,24 +130,24 @@ fn malformed(signer: &LeasedSigner, kind: RequestKind, error: &RequestError, nod
     error_reply(kind, &error.to_string())
 }
 
-/// Signs raw bytes. Celestia announces each proposed block in a separate message, which the validator signs.
+/// Signs raw bytes. Celestia announces each proposed block in a separate message, and its Fibre server signs
+/// each upload.
 ///
 /// Why this cannot cause a double sign (S1): the bytes have a prefix that no vote, proposal or extension can have. The
 /// build of `interlock_privval` proves this. So these signatures have no position, need no approval, and do not raise a
-/// watermark. A refusal is final: the node sends the announcement only once, and the holder is the same as for the
-/// proposal.
+/// watermark. A refusal is final: the node asks only once.
 async fn raw_bytes(signer: &LeasedSigner, request: &SignBytesRequest, node: &NodeName) -> Message {
     let raw_bytes = match parse_sign_bytes(&signer.chain_id, request) {
         Ok(raw_bytes) => Unslashable::RawBytes(raw_bytes),
         Err(error) => return malformed(signer, RequestKind::Bytes, &error, node),
     };
-    match signer.sign_as_holder(&raw_bytes).await {
+    match signer.sign_raw_bytes(&raw_bytes).await {
         Ok(signature) => {
             tracing::debug!(key = %signer.name, %node, "raw bytes signed");
             Message::SignBytesResponse(SignBytesResponse::signed(signature))
         }
         Err(refused) => {
-            tracing::debug!(key = %signer.name, %node, "raw bytes refused: {refused}");
+            tracing::warn!(key = %signer.name, %node, "raw bytes refused: {refused}");
             error_reply(RequestKind::Bytes, &refused.to_string())
         }
     }
@@ -155,9 +160,8 @@ fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message
         let bytes = key.as_bytes().to_vec();
         let kind = match key {
             SchemeKey::Ed25519(_) => Some(PublicKeyKind::Ed25519(bytes)),
-            SchemeKey::Secp256k1(_) | SchemeKey::Secp256k1Ethereum(_) => {
-                Some(PublicKeyKind::Secp256k1(bytes))
-            }
+            SchemeKey::Secp256k1(_) => Some(PublicKeyKind::Secp256k1(bytes)),
+            SchemeKey::Secp256k1Ethereum(_) => Some(PublicKeyKind::Secp256k1Uncompressed(bytes)),
             SchemeKey::MlDsa65(_) => Some(PublicKeyKind::MlDsa65(bytes)),
             SchemeKey::Bls12381(_) | SchemeKey::Tezos(_) | SchemeKey::Generic(..) => None,
         };
