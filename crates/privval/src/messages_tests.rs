@@ -157,10 +157,10 @@ fn wire_vectors_of_1x() {
 
 #[test]
 fn fields_of_newer_dialects_are_skipped() {
-    // Fields 11 and 12 of a vote in v2, and an unknown key type.
-    let vote = Vote::decode(bytes("10055a026869620130").as_slice()).unwrap();
+    // Fields 13 and 14 of a vote, and key type 5.
+    let vote = Vote::decode(bytes("10056a026869720130").as_slice()).unwrap();
     assert_eq!(vote.height, 5);
-    let key = PublicKey::decode(bytes("1a0100").as_slice()).unwrap();
+    let key = PublicKey::decode(bytes("2a0100").as_slice()).unwrap();
     assert_eq!(key.kind, None);
 }
 
