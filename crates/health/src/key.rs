@@ -130,6 +130,8 @@ pub struct KeyHistory {
     course: Course,
     /// The last look at which something else explained a silence.
     explained_at: Option<Instant>,
+    /// The last look at which its signers had the problem that no client asks them.
+    unasked_at: Option<Instant>,
     /// At the last look, this node saw the present approvals.
     was_watching: bool,
     /// The first look since this node last became the leader. `None`: it does not lead.
@@ -228,7 +230,7 @@ impl KeyHistory {
         }
         problems.extend(self.assess_silence(facts, &key, &activity, now));
         let is_stopped = is_explained || problems.iter().any(explains);
-        let lately = self.silence_max(facts).unwrap_or(SILENCE_MIN) / 2;
+        let lately = self.grace(facts);
         activity.is_idle =
             !is_stopped && !facts.has_identity_lease() && activity.signed_ago.is_none_or(|ago| ago > lately);
         self.first_seen.date(&mut problems, |problem| problem.kind, now);
@@ -236,6 +238,8 @@ impl KeyHistory {
         let signers = lost_holder.chain(facts.others);
         let mut of_signers: Vec<_> =
             signers.filter_map(|signer| assess_signer_of_key(facts, signer)).collect();
+
+        self.explain_unasked(facts, &mut problems, &of_signers, now);
 
         self.leads_since = (facts.viewpoint == Viewpoint::Leader).then(|| self.leads_since.unwrap_or(now));
         if let Some(since) = self.leads_since.filter(|_| facts.has_identity_lease()) {
@@ -255,6 +259,27 @@ impl KeyHistory {
 
         let sight = self.sight(facts, &problems, &activity, now);
         KeyHealth { problems, advice, of_signers, activity, sight }
+    }
+
+    /// The signer has paged long before its keys become silent. After that outage, each key needs time for its duty.
+    fn explain_unasked(
+        &mut self,
+        facts: &KeyFacts<'_>,
+        problems: &mut [Problem],
+        of_signers: &[Problem],
+        now: Instant,
+    ) {
+        if of_signers.iter().any(|problem| problem.severity == Severity::Critical) {
+            self.unasked_at = Some(now);
+        }
+        if self.unasked_at.is_some_and(|at| now.saturating_duration_since(at) < self.grace(facts)) {
+            problems.iter_mut().filter(|it| it.kind == Kind::Silent).for_each(|it| it.is_expected = true);
+        }
+    }
+
+    /// How long a key may need for its next duty.
+    fn grace(&self, facts: &KeyFacts<'_>) -> Duration {
+        self.silence_max(facts).unwrap_or(SILENCE_MIN) / 2
     }
 
     fn sight(&self, facts: &KeyFacts<'_>, problems: &[Problem], activity: &Activity, now: Instant) -> Sight {
@@ -346,9 +371,8 @@ impl KeyHistory {
         activity: &Activity,
         now: Instant,
     ) -> Option<Problem> {
-        let limit = self.silence_max(facts);
         // After another outage, the key gets some time for its next duty.
-        let grace = limit.unwrap_or(SILENCE_MIN) / 2;
+        let grace = self.grace(facts);
         let is_explained = self.explained_at.is_some_and(|at| now.saturating_duration_since(at) < grace);
         let is_silent = self.is_overdue(facts, activity) && !is_explained && !facts.has_identity_lease();
         let behind = activity.heights.map_or(0, |heights| heights.chain.saturating_sub(heights.signed));

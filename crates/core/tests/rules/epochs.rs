@@ -22,7 +22,7 @@ fn four_hundred_days_of_50_000_validators_with_one_percent_of_misses_fit_into_a_
         ValidatorDuties { key: *key, attestation, proposals: Vec::new() }
     };
 
-    let first = MAINNET.epochs_in(&(20_800 * events::DAY_MS..0)).start;
+    let first = MAINNET.epochs_in(&(0..20_800 * events::DAY_MS)).end;
     for epoch in first..=first + EPOCHS_OF_A_DAY {
         let validators = keys.iter().map(&mut duties).collect();
         let notes = vec![Note::Epoch(EpochNote { clock: MAINNET, epoch, has_proposals: true, validators })];

@@ -157,7 +157,9 @@ fn join(open: &mut Open, mut member: Member, now: Instant) {
     match worst {
         Some((severity, kind)) if rank(severity, kind) <= rank(member.severity, member.kind) => {
             member.kind = kind;
-            let is_together = peers.iter().any(|it| it.severity == member.severity && is_recent(it, now));
+            // A key that was only counted gets its name when another key recovers. That is no news.
+            let covers = |it: &Member| is_recent(it, now) || matches!(it.subject, Subject::MoreKeys(_));
+            let is_together = peers.iter().any(|it| it.severity == member.severity && covers(it));
             if is_together || member.severity != Severity::Critical {
                 member.paged_at_ms = paged_at_ms;
             }

@@ -166,7 +166,7 @@ pub(crate) fn name(subject: &Subject, kind: Kind) -> String {
 }
 
 impl Pager {
-    fn receive(&mut self, change: Change, notice: Notice) {
+    pub(crate) fn receive(&mut self, change: Change, notice: Notice) {
         let name = name(&notice.subject, notice.kind);
         if matches!(change, Change::End | Change::Replaced) {
             self.open.remove(&name);

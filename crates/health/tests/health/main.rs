@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod cluster;
+mod ethereum;
 mod expiry;
 mod fleet;
 mod keys;

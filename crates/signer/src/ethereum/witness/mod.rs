@@ -326,6 +326,6 @@ async fn with_time(network: Network, nodes: &[Beacon], failed: impl Fn()) -> Net
 /// The newest epoch that has ended, and whose last attestations had time to arrive: two slots on mainnet.
 fn ended_epoch(network: &Network) -> Option<u64> {
     let slot = network.slot_at(u64::try_from(unix_seconds(SystemTime::now())).ok()?)?;
-    let arrived = Slot(slot.0.checked_sub(network.slots_per_epoch().div_ceil(16))?);
+    let arrived = Slot(slot.0.checked_sub(network.slots_per_epoch() / 16)?);
     network.epoch_of(arrived).0.checked_sub(1)
 }

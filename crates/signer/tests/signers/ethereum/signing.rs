@@ -240,8 +240,9 @@ async fn harmless_messages_need_no_guard_cluster_but_a_key_that_was_not_stopped(
     for request in &requests {
         let statuses = (status_of(&signer, 0, request).await, status_of(&signer, 1, request).await);
         let kind = request["type"].as_str().unwrap();
-        let is_proof = ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF"].contains(&kind);
-        assert_eq!(statuses, (if is_proof { 200 } else { 412 }, 200), "{kind}");
+        let is_batched =
+            ["AGGREGATION_SLOT", "SYNC_COMMITTEE_SELECTION_PROOF", "VALIDATOR_REGISTRATION"].contains(&kind);
+        assert_eq!(statuses, (if is_batched { 200 } else { 412 }, 200), "{kind}");
     }
 }
 
