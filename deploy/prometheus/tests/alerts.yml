@@ -431,7 +431,7 @@ tests:
         alertname: InterlockJailed
         exp_alerts:
           - exp_labels: { severity: critical, about: key jailed }
-            exp_annotations: { summary: "key jailed: its validator is jailed", runbook_url: docs/operating/alerts/InterlockJailed.md }
+            exp_annotations: { summary: "key jailed: its validator is jailed or slashed", runbook_url: docs/operating/alerts/InterlockJailed.md }
       - { eval_time: 4m, alertname: InterlockJailNear, exp_alerts: [] }
       - eval_time: 5m
         alertname: InterlockJailNear
