@@ -317,6 +317,7 @@ impl KeyHistory {
         }
         found.extend(assess_reserve(facts, key));
         found.extend(assess_defaults(facts, key));
+        found.extend(assess_store(facts, key));
         found.extend(facts.duplicate.map(|other| {
             let text = format!(
                 "key {} has the same public key and chain ID, so both can sign at one height: retire one",
@@ -414,6 +415,17 @@ fn assess_wait(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
     let waits = RefusalCause::Rule(Rule::Witnessed.number());
     let (_, wait) = refusals(facts).find(|(_, it)| facts.record.is_starting && it.cause == Some(waits))?;
     Some(Problem { is_expected: wait.lost == 0, ..Problem::of(Kind::Waiting, key, &wait.text) })
+}
+
+fn assess_store(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
+    facts.holder.iter().chain(facts.others).filter(|signer| signer.is_connected()).find_map(|signer| {
+        let cause = signer.report?.too_long.as_ref()?;
+        let text = format!(
+            "the key store of signer {} has refused raw bytes, so large proposals are lost: {cause}. Use another key store",
+            signer.name
+        );
+        Some(Problem::of(Kind::StoreTooSmall, key, text))
+    })
 }
 
 /// Earlier releases gave Tezos keys the policy of CometBFT keys. No release changes the policy of a key automatically.

@@ -117,6 +117,7 @@ kinds! {
     MissingBlocks "missing_blocks" Critical Chain [KEY LISTED] MissingBlocks "InterlockMissingBlocks",
     JailNear "jail_near" Warning Chain [KEY ALWAYS] Problem "InterlockJailNear",
     LosingBlocks "losing_blocks" Warning Chain [KEY] Problem "InterlockMissingBlocks",
+    StoreTooSmall "store_too_small" Warning Report [KEY] Problem "docs/operating/cometbft.md",
     OwnKeyFile "own_key_file" Warning Chain [KEY ALWAYS] Problem "docs/operating/witness.md",
     JumpAhead "jump_ahead" Warning Chain [KEY] Problem "InterlockNotInSet",
     NotInSet "not_in_set" Warning Chain [KEY] NotInSet "InterlockNotInSet",

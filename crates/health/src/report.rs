@@ -63,6 +63,8 @@ pub struct KeyReport {
     pub is_cosigner_only: bool,
     /// For several blocks, its validator node has waited longer than [`crate::allowed_wait`].
     pub is_late: bool,
+    /// Why its key store has refused raw bytes for their length. Signed votes do not end this, and only a restart does.
+    pub too_long: Option<String>,
 }
 
 impl SignerReport {

@@ -946,6 +946,9 @@ pub struct KeyDetails {
     /// For several blocks, its validator node has waited too long for signatures.
     #[prost(bool, tag = "7")]
     pub late: bool,
+    /// Why its key store has refused raw bytes for their length. It stays until the signer restarts.
+    #[prost(string, optional, tag = "8")]
+    pub too_long: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The requests that were refused since the signer last signed a new height.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -52,6 +52,7 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         cosigners: report.shares.iter().flat_map(|shares| &shares.cosigners).map(cosigner).collect(),
         cosigner_only: report.is_cosigner_only,
         late: report.is_late,
+        too_long: report.too_long.clone(),
     };
     v1::SignerReport {
         disk_failed: report.disk_failed,
@@ -114,6 +115,7 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
         shares,
         is_cosigner_only: wire.cosigner_only,
         is_late: wire.late,
+        too_long: wire.too_long.as_deref().map(one_line),
     })
 }
 
@@ -167,6 +169,7 @@ mod tests {
                     shares,
                     is_cosigner_only: number > 1,
                     is_late: number > 0,
+                    too_long: (number > 0).then(|| "at most 1 byte".to_owned()),
                 },
             )
         };

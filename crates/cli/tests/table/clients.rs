@@ -87,6 +87,25 @@ impl Client {
         self.runtime.block_on(async { timeout(ANSWER_MAX, self.caller.ask(height, block)).await? })
     }
 
+    /// Asks for raw bytes of this length, as a Celestia node does for a block that it proposes.
+    pub(crate) fn announce(&self, length: usize) -> Asked {
+        let Caller::Node(node) = &*self.caller else { panic!("it is no CometBFT node") };
+        let request = interlock_privval::SignBytesRequest {
+            value: CHAIN_ID.into(),
+            raw_bytes: vec![1; length],
+            unique_id: b"compactBlock".into(),
+        };
+        match self
+            .runtime
+            .block_on(async { node.lock().await.call(Message::SignBytesRequest(request)).await })
+        {
+            Some(Message::SignBytesResponse(reply)) => {
+                reply.error.map_or(Ok(()), |it| Err(it.description.into()))
+            }
+            _ => Err("the connection ended".into()),
+        }
+    }
+
     /// An orderly stop.
     pub(crate) fn close(self) {
         self.signs_of_life.abort();

@@ -51,6 +51,7 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         TokenExpires | TooSlow | HolderUnfit | SignerUnfit => {
             (SIGNERS, "a_key_store_becomes_slow_and_is_then_sealed")
         }
+        StoreTooSmall => (SIGNERS, "a_key_store_is_too_small_for_a_large_block"),
         SharesMissing | TooFewShares => (SIGNERS, "the_cosigners_of_a_split_key_fail"),
         AnyExit | ForkUnprepared | ForkEpochDiffers | BeaconsBlind | NoSigner => {
             (SIGNERS, "the_beacon_nodes_of_a_signer_disagree_and_fail")

@@ -309,6 +309,7 @@ impl World {
             refusals: self.refusals.clone().filter(|refusals| refusals.text.starts_with('S')),
             shares: (self.key_type == KeyType::Split).then_some(Shares { threshold: 2, cosigners }),
             is_cosigner_only: false,
+            too_long: None,
         }
     }
 }

@@ -45,6 +45,11 @@ impl Reporter {
         }
     }
 
+    /// The first cause stays, so that the report does not change with each request.
+    pub(crate) fn add_too_long(&self, key: KeyId, cause: String) {
+        self.change_key(key, |report| report.too_long = report.too_long.take().or(Some(cause)));
+    }
+
     pub(super) fn set_late(&self, key: KeyId, is_late: bool) {
         let was_late = self.0.borrow().keys.get(&key).is_some_and(|report| report.is_late);
         if was_late != is_late {

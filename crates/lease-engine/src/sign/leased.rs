@@ -15,7 +15,7 @@ use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, Holder, Intent, KeyName, Protocol, Rule};
 use interlock_disk::DirectoryLock;
 use interlock_gate::watermark::{LocalRefusal, Mark};
-use interlock_gate::{Key, Pending, Prepared, Signed};
+use interlock_gate::{Key, Pending, Prepared, Signed, StoreError};
 use interlock_messages::{BftMessage, Unslashable};
 use interlock_proto::HolderSignature;
 use std::sync::{Arc, Weak};
@@ -351,6 +351,10 @@ impl LeasedSigner {
         let signed = self.sign_without_approval(message).await;
         if signed.is_err() {
             self.metrics.all.decided(&signed, since.elapsed());
+        }
+        // Each other failure also stops votes, or ends with the state of the key.
+        if let Err(Refused::KeyStore(error @ StoreError::TooLong { .. })) = &signed {
+            self.health.reporter.add_too_long(self.key.id(), error.to_string());
         }
         signed
     }

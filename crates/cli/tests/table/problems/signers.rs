@@ -6,11 +6,14 @@ use crate::chain::{GENESIS_ROOT, ed25519, public_hex};
 use crate::judge::BLOCK;
 use crate::kinds::Kind;
 use crate::world::World;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_testkit::ethereum::{Block, sign_path};
 use interlock_testkit::http;
 use interlock_testkit::http_server::{Request, Server, response};
 use interlock_testkit::vault;
 use interlock_testkit::wait::until;
+use interlock_toychain::Signer as _;
 use serde_json::{Value, json};
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -106,6 +109,49 @@ fn a_key_store_becomes_slow_and_is_then_sealed() {
     world.files.write("vault", "sign").unwrap();
     world.raises(&[Problem::HolderUnfit, Problem::SignerUnfit], |world| {
         std::fs::remove_file(world.files.home.join("vault")).unwrap();
+    });
+}
+
+/// Gives later signers their key in a stand-in for AWS KMS.
+fn use_kms(world: &mut World) {
+    let server = Server::start(|request| {
+        let answer = match request.json()["Message"].as_str() {
+            Some(message) => {
+                json!({"Signature": BASE64.encode(ed25519().sign(&BASE64.decode(message).unwrap()).to_bytes())})
+            }
+            None => {
+                let head = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
+                json!({"PublicKey": BASE64.encode([&head[..], ed25519().verifying_key().as_bytes()].concat())})
+            }
+        };
+        response("200 OK", &answer.to_string())
+    });
+
+    let credentials = world.files.home.join("aws");
+    std::fs::write(&credentials, "[default]\naws_access_key_id = TEST\naws_secret_access_key = test\n")
+        .unwrap();
+    std::fs::set_permissions(&credentials, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    world.chain.secret = format!(
+        "[key.store]\nkind = 'aws_kms'\nkey_arn = 'arn:aws:kms:eu-central-1:123456789012:key/1'\n\
+         endpoint = '{}'\ncredentials_file = '{}'",
+        server.url(),
+        credentials.display()
+    );
+}
+
+#[test]
+fn a_key_store_is_too_small_for_a_large_block() {
+    let mut world = World::with_key(Kind::Ed25519, 1);
+    use_kms(&mut world);
+    world.add_machine(ALPHA);
+    world.sign_next();
+
+    world.raises(&[Problem::StoreTooSmall], |world| {
+        // The sizes of celestia-core 0.40.8 for an empty block, and for 150 transactions.
+        let node = world.machines[ALPHA].client.as_ref().unwrap();
+        node.announce(332).unwrap();
+        assert!(node.announce(6_632).unwrap_err().to_string().contains("at most 4096 bytes"));
+        world.sign_next();
     });
 }
 
