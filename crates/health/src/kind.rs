@@ -92,7 +92,7 @@ kinds! {
     NoBackup "no_backup" Warning Own [] Problem "docs/operating/backup-and-restore.md",
     SignedUnapproved "signed_unapproved" Critical Own [KEY STOPS LISTED DANGER] Alarm "InterlockAlarm",
     ForeignSignature "foreign_signature" Critical Own [KEY LISTED DANGER] ForeignSignature "InterlockForeignSignature",
-    Slashed "slashed" Critical Chain [KEY STOPS LISTED DANGER] Jailed "InterlockJailed",
+    Slashed "slashed" Critical Chain [KEY LISTED DANGER] Jailed "InterlockJailed",
     LateReport "late_report" Critical Own [KEY STOPS LISTED ALWAYS] Alarm "InterlockKeyStopped",
     Frozen "frozen" Critical Own [KEY STOPS] KeyStopped "InterlockKeyStopped",
     Quarantined "quarantined" Critical Own [KEY STOPS] KeyStopped "InterlockKeyStopped",

@@ -1709,8 +1709,7 @@ pub struct EpochReport {
 pub struct ValidatorDuties {
     #[prost(bytes = "vec", tag = "1")]
     pub key_id: ::prost::alloc::vec::Vec<u8>,
-    /// SIGNED, MISSED, or NOT_IN_SET if no attestation was owed.
-    #[prost(enumeration = "BlockOutcome", tag = "2")]
+    #[prost(enumeration = "AttestationOutcome", tag = "2")]
     pub attestation: i32,
     #[prost(uint64, repeated, tag = "3")]
     pub proposed_slots: ::prost::alloc::vec::Vec<u64>,
@@ -1897,6 +1896,43 @@ impl Standing {
             "STANDING_EXITING" => Some(Self::Exiting),
             "STANDING_EXITED" => Some(Self::Exited),
             "STANDING_SLASHED" => Some(Self::Slashed),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AttestationOutcome {
+    Unspecified = 0,
+    Made = 1,
+    Missed = 2,
+    /// The validator owed none yet.
+    Pending = 3,
+    /// It owed none any more.
+    Exited = 4,
+}
+impl AttestationOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ATTESTATION_OUTCOME_UNSPECIFIED",
+            Self::Made => "ATTESTATION_OUTCOME_MADE",
+            Self::Missed => "ATTESTATION_OUTCOME_MISSED",
+            Self::Pending => "ATTESTATION_OUTCOME_PENDING",
+            Self::Exited => "ATTESTATION_OUTCOME_EXITED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ATTESTATION_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "ATTESTATION_OUTCOME_MADE" => Some(Self::Made),
+            "ATTESTATION_OUTCOME_MISSED" => Some(Self::Missed),
+            "ATTESTATION_OUTCOME_PENDING" => Some(Self::Pending),
+            "ATTESTATION_OUTCOME_EXITED" => Some(Self::Exited),
             _ => None,
         }
     }

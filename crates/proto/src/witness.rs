@@ -6,7 +6,7 @@ use crate::holder_signature::SIGNATURE_BYTES_MAX;
 use crate::{ConversionError, position_from_wire, timestamp_from_wire, timestamp_to_wire, v1};
 use interlock_core::Digest;
 use interlock_core::cometbft::Content;
-use interlock_core::events::{EpochClock, EpochNote, Proposal, ValidatorDuties};
+use interlock_core::events::{Absence, EpochClock, EpochNote, Proposal, ValidatorDuties};
 use interlock_core::witness::{Block, Outcome, Sighting};
 use interlock_health::{Standing, WatchedNode, one_line};
 
@@ -26,6 +26,12 @@ const STANDINGS: [(Standing, v1::Standing); 4] = [
     (Standing::NotInSet, v1::Standing::NotInSet),
     (Standing::Jailed, v1::Standing::Jailed),
     (Standing::Tombstoned, v1::Standing::Tombstoned),
+];
+const ATTESTATIONS: [(Option<Absence>, v1::AttestationOutcome); 4] = [
+    (None, v1::AttestationOutcome::Made),
+    (Some(Absence::Missed), v1::AttestationOutcome::Missed),
+    (Some(Absence::Pending), v1::AttestationOutcome::Pending),
+    (Some(Absence::Exited), v1::AttestationOutcome::Exited),
 ];
 const VALIDATOR_STANDINGS: [(Standing, v1::Standing); 5] = [
     (Standing::Pending, v1::Standing::Pending),
@@ -64,7 +70,7 @@ pub fn epoch_to_wire(note: &EpochNote) -> v1::EpochReport {
             |is_made| duties.proposals.iter().filter(move |it| it.is_made == is_made).map(|it| it.slot);
         v1::ValidatorDuties {
             key_id: duties.key.0.to_vec(),
-            attestation: to_wire(&OUTCOMES, Some(duties.attestation)),
+            attestation: to_wire(&ATTESTATIONS, Some(duties.absence)),
             proposed_slots: slots(true).collect(),
             missed_slots: slots(false).collect(),
         }
@@ -85,11 +91,11 @@ pub fn epoch_from_wire(wire: &v1::EpochReport) -> Result<EpochNote, ConversionEr
     let &v1::EpochReport { epoch, genesis_seconds, epoch_ms, slots_per_epoch, has_proposals, .. } = wire;
     let mut validators = Vec::new();
     for duties in &wire.validators {
-        let Some(attestation) = from_wire(&OUTCOMES, duties.attestation) else { continue };
+        let Some(absence) = from_wire(&ATTESTATIONS, duties.attestation) else { continue };
         let made = duties.proposed_slots.iter().map(|&slot| Proposal { slot, is_made: true });
         let missed = duties.missed_slots.iter().map(|&slot| Proposal { slot, is_made: false });
         let proposals = made.chain(missed).collect();
-        validators.push(ValidatorDuties { key: key_id(&duties.key_id)?, attestation, proposals });
+        validators.push(ValidatorDuties { key: key_id(&duties.key_id)?, absence, proposals });
     }
     let clock = EpochClock { genesis_seconds, epoch_ms, slots_per_epoch };
     Ok(EpochNote { clock, epoch, has_proposals, validators })

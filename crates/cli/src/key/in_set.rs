@@ -11,14 +11,8 @@ use interlock_proto::{EXPORT_OF_KEY, v1};
 
 /// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
 pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {
-    // The export of a whole network names no key, so a move cannot be told from a mistake.
-    if matches!(standing(key), Some("active" | "exiting")) {
-        output::note(&format!(
-            "warning: the validator of {} still has duties. A retired key never signs here again",
-            key.name
-        ));
-    }
-    if standing(key) != Some("in_set") {
+    let is_ethereum = matches!(standing(key), Some("active" | "exiting"));
+    if standing(key) != Some("in_set") && !is_ethereum {
         return Ok(());
     }
     let consequence = format!(
@@ -27,7 +21,9 @@ pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: b
         key.name, key.chain_id
     );
 
-    if is_intended || lacks_event_trail(client).await {
+    // The export of a whole network names no key. But each export needs a freeze.
+    let may_have_moved = is_ethereum && KeyState::from(key).stays_stopped();
+    if is_intended || may_have_moved || lacks_event_trail(client).await {
         output::note(&format!("warning: {consequence}"));
         return Ok(());
     }

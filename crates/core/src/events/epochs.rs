@@ -3,7 +3,6 @@
 //! With 1 % of the attestations missed, a validator needs about 30 bytes a day.
 
 use crate::KeyId;
-use crate::witness::Outcome;
 use alloc::vec::Vec;
 use core::ops::Range;
 use minicbor::{Decode, Encode};
@@ -68,11 +67,25 @@ pub struct EpochNote {
 pub struct ValidatorDuties {
     #[n(0)]
     pub key: KeyId,
-    /// [`Outcome::NotInSet`]: none was owed.
+    /// `None`: the chain has its attestation.
     #[n(1)]
-    pub attestation: Outcome,
+    pub absence: Option<Absence>,
     #[n(2)]
     pub proposals: Vec<Proposal>,
+}
+
+/// Why the chain has no attestation of a validator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Absence {
+    #[n(0)]
+    Missed,
+    /// It owes none, and owed none before.
+    #[n(1)]
+    Pending,
+    /// It owes none, and never will again.
+    #[n(2)]
+    Exited,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Encode, Decode)]
@@ -100,8 +113,9 @@ pub struct Sheet {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 struct Exception {
+    /// `None`: it is about the proposals, which are unknown. Only such an exception overlaps others.
     #[n(0)]
-    kind: ExceptionKind,
+    absence: Option<Absence>,
     /// From the first epoch of the sheet.
     #[n(1)]
     offset: u16,
@@ -109,27 +123,16 @@ struct Exception {
     count: u16,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
-#[cbor(index_only)]
-pub enum ExceptionKind {
-    #[n(0)]
-    Missed,
-    #[n(1)]
-    NotOwed,
-    /// It can overlap the other two.
-    #[n(2)]
-    ProposalsUnknown,
-}
-
 impl Sheet {
     pub fn epochs(&self) -> Range<u64> {
         self.first_epoch..self.first_epoch.saturating_add(self.count.into())
     }
 
-    pub fn exceptions(&self) -> impl Iterator<Item = (ExceptionKind, Range<u64>)> {
+    /// Without an absence: the proposals of these epochs are unknown.
+    pub fn exceptions(&self) -> impl Iterator<Item = (Option<Absence>, Range<u64>)> {
         self.exceptions.iter().map(|exception| {
             let first = self.first_epoch.saturating_add(exception.offset.into());
-            (exception.kind, first..first.saturating_add(exception.count.into()))
+            (exception.absence, first..first.saturating_add(exception.count.into()))
         })
     }
 
@@ -138,24 +141,22 @@ impl Sheet {
     }
 
     fn add(&mut self, duties: &ValidatorDuties, has_proposals: bool) {
-        match duties.attestation {
-            Outcome::Signed => {}
-            Outcome::NotInSet => self.except(ExceptionKind::NotOwed),
-            _ => self.except(ExceptionKind::Missed),
+        if duties.absence.is_some() {
+            self.except(duties.absence);
         }
-        if !has_proposals && duties.attestation != Outcome::NotInSet {
-            self.except(ExceptionKind::ProposalsUnknown);
+        if !has_proposals && matches!(duties.absence, None | Some(Absence::Missed)) {
+            self.except(None);
         }
         self.proposals.extend(&duties.proposals);
         self.count += 1;
     }
 
-    fn except(&mut self, kind: ExceptionKind) {
+    fn except(&mut self, absence: Option<Absence>) {
         let offset = self.count;
-        let is_continued = |it: &&mut Exception| it.kind == kind && it.offset + it.count == offset;
+        let is_continued = |it: &&mut Exception| it.absence == absence && it.offset + it.count == offset;
         match self.exceptions.iter_mut().rfind(is_continued) {
             Some(exception) => exception.count += 1,
-            None => self.exceptions.push(Exception { kind, offset, count: 1 }),
+            None => self.exceptions.push(Exception { absence, offset, count: 1 }),
         }
     }
 }
@@ -208,9 +209,9 @@ impl ValidatorAccount {
         });
         sheet.add(duties, note.has_proposals);
 
-        self.missed_in_a_row = match duties.attestation {
-            Outcome::Missed if continues => self.missed_in_a_row.saturating_add(1),
-            outcome => u64::from(outcome == Outcome::Missed),
+        self.missed_in_a_row = match duties.absence {
+            Some(Absence::Missed) if continues => self.missed_in_a_row.saturating_add(1),
+            absence => u64::from(absence == Some(Absence::Missed)),
         };
         self.clock = note.clock;
         self.next_epoch = note.epoch.saturating_add(1);

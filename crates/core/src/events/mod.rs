@@ -13,7 +13,7 @@ mod quota;
 pub use account::Account;
 pub use blocks::ChainRecord;
 pub use epochs::{
-    EpochClock, EpochNote, ExceptionKind, KeyPrefix, Proposal, Sheet, ValidatorAccount, ValidatorDuties,
+    Absence, EpochClock, EpochNote, KeyPrefix, Proposal, Sheet, ValidatorAccount, ValidatorDuties,
 };
 pub use head::{Recorded, TrailHead, TrailView};
 pub use pages::{Link, Outline, Page, PageLabel};

@@ -1,7 +1,6 @@
 //! The account of Ethereum validators fits into its budget.
 
-use interlock_core::events::{self, EpochClock, EpochNote, Note, Stamp, ValidatorDuties};
-use interlock_core::witness::Outcome;
+use interlock_core::events::{self, Absence, EpochClock, EpochNote, Note, Stamp, ValidatorDuties};
 use interlock_core::{ClusterId, KeyId, State};
 use sha2::{Digest as _, Sha256};
 
@@ -18,8 +17,8 @@ fn four_hundred_days_of_50_000_validators_with_one_percent_of_misses_fit_into_a_
     let (mut bytes, mut dice) = (0, 1_u64);
     let mut duties = |key: &KeyId| {
         dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        let attestation = if (dice >> 33).is_multiple_of(100) { Outcome::Missed } else { Outcome::Signed };
-        ValidatorDuties { key: *key, attestation, proposals: Vec::new() }
+        let absence = (dice >> 33).is_multiple_of(100).then_some(Absence::Missed);
+        ValidatorDuties { key: *key, absence, proposals: Vec::new() }
     };
 
     let first = MAINNET.epochs_in(&(0..20_800 * events::DAY_MS)).end;

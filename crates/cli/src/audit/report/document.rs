@@ -262,6 +262,7 @@ fn changes(found: &Collected) -> Vec<Line> {
             | "leader-transfer" | "backup-saved" | "exported" => continue,
             "jailed" => "The chain jailed the validator".to_owned(),
             "slashed" => "The chain slashed the validator for a double sign".to_owned(),
+            "validator-slashed" => "A beacon node shows the validator as slashed".to_owned(),
             "members-change" => "Change of the guard nodes".to_owned(),
             "added" => "Key added".to_owned(),
             "frozen" => "Signing stopped".to_owned(),

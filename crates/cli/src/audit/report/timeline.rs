@@ -93,8 +93,12 @@ impl Timeline {
             }
         };
 
+        // No older event may explain an outage at the start of the period.
+        let before = levels
+            .first()
+            .map(|(epochs, _)| (epochs.start.saturating_sub(1)..epochs.start.max(1), Counts::default()));
         let mut spans = Vec::new();
-        for outage in outages(&Vec::from_iter(levels.iter().map(stretch)), causes) {
+        for outage in outages(&Vec::from_iter(before.iter().chain(&levels).map(stretch)), causes) {
             let [first, last] = outage.heights;
             let [start, end] =
                 [first, last + 1].map(|epoch| levels.partition_point(|(it, _)| it.start < epoch));

@@ -7,7 +7,7 @@ use super::outage::Cause;
 use super::period::Period;
 use super::timeline::{Span, Timeline};
 use interlock_core::KeyId;
-use interlock_core::events::{EpochClock, ExceptionKind, KeyPrefix, Sheet};
+use interlock_core::events::{Absence, EpochClock, KeyPrefix, Sheet};
 use interlock_core::witness::Outcome;
 use interlock_health::uptime::Counts;
 use serde::Serialize;
@@ -88,6 +88,8 @@ struct Tally {
     /// Earlier epochs are counted.
     next_epoch: u64,
     is_recorded: bool,
+    /// By the newest counted epoch.
+    has_exited: bool,
     attestations: Attestations,
     proposals: Proposals,
 }
@@ -104,33 +106,45 @@ impl Tally {
         overlap(&period.range(), &(self.added_ms.unwrap_or(0)..ended_ms))
     }
 
-    /// Counts the served epochs before `end` that no sheet has.
-    fn skip_to(&mut self, end: u64, served: &Range<u64>, timeline: &mut Timeline) {
-        let unknown = overlap(served, &(self.next_epoch..end));
-        self.attestations.unknown += length(&unknown);
-        self.proposals.unknown_epochs += length(&unknown);
-        timeline.add(None, &unknown, 1);
+    /// Counts the served epochs before `end` that no sheet has. `is_pending`: the validator owed nothing until then.
+    fn skip_to(&mut self, end: u64, is_pending: bool, served: &Range<u64>, timeline: &mut Timeline) {
+        let skipped = overlap(served, &(self.next_epoch..end));
+        if is_pending || self.has_exited {
+            self.attestations.not_owed += length(&skipped);
+        } else {
+            self.attestations.unknown += length(&skipped);
+            self.proposals.unknown_epochs += length(&skipped);
+            timeline.add(None, &skipped, 1);
+        }
         self.next_epoch = self.next_epoch.max(end);
     }
 
     fn add(&mut self, sheet: &Sheet, clock: EpochClock, period: Period, timeline: &mut Timeline) {
-        self.is_recorded |= !overlap(&sheet.epochs(), &clock.epochs_in(&period.range())).is_empty();
+        let all = sheet.epochs();
+        let has = |absence, epoch| {
+            sheet.exceptions().any(|(it, epochs)| it == Some(absence) && epochs.contains(&epoch))
+        };
+        self.is_recorded |= !overlap(&all, &clock.epochs_in(&period.range())).is_empty();
         let served = clock.epochs_in(&self.served_ms(period));
-        self.skip_to(sheet.epochs().start, &served, timeline);
-        let new = overlap(&served, &(self.next_epoch..sheet.epochs().end));
-        self.next_epoch = self.next_epoch.max(sheet.epochs().end);
+
+        // One wrong node can show an exit. Then the next sheet contradicts it.
+        self.has_exited &= has(Absence::Exited, all.start);
+        self.skip_to(all.start, has(Absence::Pending, all.start), &served, timeline);
+        let new = overlap(&served, &(self.next_epoch..all.end));
+        self.next_epoch = self.next_epoch.max(all.end);
+        self.has_exited = has(Absence::Exited, all.end.saturating_sub(1));
 
         self.attestations.made += length(&new);
         timeline.add(Some(Outcome::Signed), &new, 1);
-        for (kind, epochs) in sheet.exceptions() {
+        for (absence, epochs) in sheet.exceptions() {
             let epochs = overlap(&epochs, &new);
-            match kind {
-                ExceptionKind::ProposalsUnknown => {
+            match absence {
+                None => {
                     self.proposals.unknown_epochs += length(&epochs);
                     continue;
                 }
-                ExceptionKind::NotOwed => self.attestations.not_owed += length(&epochs),
-                ExceptionKind::Missed => {
+                Some(Absence::Pending | Absence::Exited) => self.attestations.not_owed += length(&epochs),
+                Some(Absence::Missed) => {
                     self.attestations.missed += length(&epochs);
                     timeline.add(Some(Outcome::Missed), &epochs, 1);
                 }
@@ -253,7 +267,7 @@ impl Validators {
                 proposals: None,
             };
             if let Some(timeline) = self.timelines.get_mut(tally.chain_id()) {
-                tally.skip_to(u64::MAX, &timeline.clock.epochs_in(&served_ms), timeline);
+                tally.skip_to(u64::MAX, false, &timeline.clock.epochs_in(&served_ms), timeline);
                 set.add(&tally);
                 validator.percent = tally.attestations.counts().percent();
                 validator.attestations = Some(tally.attestations);

@@ -27,15 +27,14 @@ fn id(key: u8) -> KeyId {
 /// Key 0 begins late, key 1 exits, and all keys miss the epochs 60 to 69.
 fn duties(seed: u8, key: u8, epoch: u64) -> ValidatorDuties {
     let dice = dice(seed, key, epoch);
-    let attestation = match (key, epoch) {
-        (0, ..30) | (1, 100..) => Outcome::NotInSet,
-        (_, 60..70) => Outcome::Missed,
-        _ if dice[0] < seed => Outcome::Missed,
-        _ => Outcome::Signed,
+    let absence = match (key, epoch) {
+        (0, ..30) => Some(Absence::Pending),
+        (1, 100..) => Some(Absence::Exited),
+        _ => ((60..70).contains(&epoch) || dice[0] < seed).then_some(Absence::Missed),
     };
-    let proposes = attestation != Outcome::NotInSet && dice[1] < 30;
+    let proposes = matches!(absence, None | Some(Absence::Missed)) && dice[1] < 30;
     let proposal = proposes.then(|| Proposal { slot: epoch * 4 + 3, is_made: dice[2] > 60 });
-    ValidatorDuties { key: id(key), attestation, proposals: proposal.into_iter().collect() }
+    ValidatorDuties { key: id(key), absence, proposals: proposal.into_iter().collect() }
 }
 
 fn is_seen(seed: u8, key: u8, epoch: u64) -> bool {
@@ -98,10 +97,14 @@ fn for_any_period_and_any_gaps_the_report_equals_the_count_of_the_chain() {
         let (mut attestations, mut proposals) = (Attestations::default(), [0, 0]);
         for (key, epoch) in (0..4).flat_map(|key| epochs.clone().map(move |epoch| (key, epoch))) {
             let duties = is_seen(seed, key, epoch).then(|| duties(seed, key, epoch));
-            *match duties.as_ref().map(|duties| duties.attestation) {
-                Some(Outcome::Signed) => &mut attestations.made,
-                Some(Outcome::Missed) => &mut attestations.missed,
-                Some(_) => &mut attestations.not_owed,
+            let was_seen_in = |mut epochs: Range<u64>| epochs.any(|epoch| is_seen(seed, key, epoch));
+            *match duties.as_ref().map(|duties| duties.absence) {
+                Some(None) => &mut attestations.made,
+                Some(Some(Absence::Missed)) => &mut attestations.missed,
+                Some(Some(_)) => &mut attestations.not_owed,
+                None if key == 0 && was_seen_in(epoch..30) || key == 1 && was_seen_in(100..epoch) => {
+                    &mut attestations.not_owed
+                }
                 None => &mut attestations.unknown,
             } += 1;
             duties.iter().flat_map(|it| &it.proposals).for_each(|it| proposals[usize::from(it.is_made)] += 1);
@@ -160,4 +163,16 @@ fn without_beacon_nodes_the_report_says_what_it_cannot_know() {
     let document = Document::new(period, 99.98, &found, None);
     assert_eq!(document.keys[0].result, TargetResult::Unproven);
     assert!(document.lists[0].1[0].text.contains("no beacon node was read"));
+}
+
+#[test]
+fn an_old_alarm_is_no_cause_of_an_outage_at_the_start_of_the_period() {
+    let mut timeline = Timeline::new(CLOCK);
+    timeline.add(Some(Outcome::Missed), &(60..70), 1);
+    let cause_of = |epoch| {
+        let alarm =
+            Cause::of(&super::super::entry::Entry::Alarm("down".into()), CLOCK.start_ms(epoch)).unwrap();
+        timeline.outages(&[&alarm])[0].cause.is_some()
+    };
+    assert_eq!([58, 59, 60].map(cause_of), [false, true, true]);
 }

@@ -144,7 +144,8 @@ pub(super) fn render(view: &ReportView) -> String {
         text += &format!("and {} requests at other positions\n", found.unlisted);
     }
     if found.races > 0 {
-        text += &format!("{} requests of Ethereum stacks came second, which is normal\n", found.races);
+        text +=
+            &format!("at least {} requests of Ethereum stacks came second, which is normal\n", found.races);
     }
     let refusals = found
         .refusals

@@ -223,6 +223,9 @@ fn a_client_of_another_fork_asks_and_a_validator_is_slashed() {
     world.start_machine(ALPHA);
     assert_eq!(attestations(&world, missed + 6)["outages"].as_array().unwrap().len(), 1);
 
+    let retired = world.run("key retire val --reason mistake --yes");
+    assert!(String::from_utf8_lossy(&retired.stderr).contains("IL-0270"), "{retired:?}");
+
     // One node is enough for the alarm, but not for a freeze.
     let slash = |world: &World, node: usize| world.chain.beacon_nodes[node].view.lock().slashed = [0].into();
     world.raises(&[Problem::Slashed], |world| slash(world, 0));

@@ -159,7 +159,9 @@ impl Team {
             Fact::Act(Act::Export, text) => {
                 text.as_str().strip_prefix(EXPORT_OF_KEY).is_none_or(|name| self.who.covers(name))
             }
-            fact => matches!(fact, Fact::Act(..) | Fact::Repeats { .. } | Fact::Restored { .. }),
+            // Races are counted for all teams together.
+            Fact::Repeats { are_races, .. } => !are_races,
+            fact => matches!(fact, Fact::Act(..) | Fact::Restored { .. }),
         }
     }
 }

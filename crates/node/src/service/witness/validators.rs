@@ -4,7 +4,7 @@ use super::Call;
 use crate::service::answer::no_verdict;
 use crate::wall_clock::unix_ms;
 use interlock_core::events::{EpochNote, Note, RULES_WITH_ACCOUNTS};
-use interlock_core::{KeyId, KeyRecord, KeyState, Protocol, State};
+use interlock_core::{KeyId, KeyRecord, KeyState, Protocol, State, Watermark};
 use interlock_health::Standing;
 use interlock_proto::{WITNESSED_MAX, epoch_from_wire, key_id, v1, validator_standing_from_wire};
 use tonic::Status;
@@ -26,7 +26,9 @@ impl Call<'_> {
             let trail = applied.state.trail().filter(|_| applied.state.rule_version() >= RULES_WITH_ACCOUNTS);
             answer.keeps_epochs = trail.is_some();
             for (key, standing, freeze) in seen {
-                let Some(record) = self.validator(&applied.state, key) else { continue };
+                let Some(record) = self.validator(&applied.state, key).filter(|it| !is_retired(it)) else {
+                    continue;
+                };
                 if freeze && standing == Standing::Slashed && record.state == KeyState::Active {
                     freezes.push(self.freeze(key, record, "two beacon nodes show that it is slashed"));
                 }
@@ -57,8 +59,9 @@ impl Call<'_> {
             let trail = applied.state.trail().filter(|_| applied.state.rule_version() >= RULES_WITH_ACCOUNTS);
             let is_news =
                 |key| trail.is_some_and(|it| it.validators.get(&key).is_none_or(|it| it.lacks(&note)));
-            let own = reported.into_iter().filter(|it| self.validator(&applied.state, it.key).is_some());
-            own.filter(|it| is_news(it.key)).collect()
+            let is_served =
+                |key| self.validator(&applied.state, key).is_some_and(|it| was_served(it, note.epoch));
+            reported.into_iter().filter(|it| is_served(it.key) && is_news(it.key)).collect()
         });
         if !note.validators.is_empty() {
             self.shared.proposer.note(vec![Note::Epoch(note)]).await.map_err(no_verdict)?;
@@ -66,12 +69,21 @@ impl Call<'_> {
         Ok(v1::WitnessResponse::default())
     }
 
-    /// `None`: the signer has no such Ethereum key, or it is retired.
+    /// `None`: the signer has no such Ethereum key.
     fn validator<'a>(&self, state: &'a State, key: KeyId) -> Option<&'a KeyRecord> {
         let record = state.key(key).filter(|record| record.chain.protocol() == Protocol::Ethereum)?;
-        let is_retired = matches!(record.state, KeyState::Retired { .. });
-        (record.is_registered(&self.signer) && !is_retired).then_some(record)
+        record.is_registered(&self.signer).then_some(record)
     }
+}
+
+fn is_retired(record: &KeyRecord) -> bool {
+    matches!(record.state, KeyState::Retired { .. })
+}
+
+/// The last epochs of a retired key are read after its retirement.
+fn was_served(record: &KeyRecord, epoch: u64) -> bool {
+    let Watermark::Ethereum(marks) = &record.watermark else { return false };
+    !is_retired(record) || marks.attestation.is_some_and(|last| epoch <= last.target_epoch)
 }
 
 /// An epoch of the future would keep all earlier ones out of the account.

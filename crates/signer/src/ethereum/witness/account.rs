@@ -6,8 +6,7 @@ use super::Witness;
 use super::beacon::Beacon;
 use super::validator::Validator;
 use interlock_core::KeyId;
-use interlock_core::events::{EpochClock, EpochNote, Proposal, ValidatorDuties};
-use interlock_core::witness::Outcome;
+use interlock_core::events::{Absence, EpochClock, EpochNote, Proposal, ValidatorDuties};
 use interlock_messages::ethereum::{EthereumEpoch, Network};
 use interlock_proto::v1::witness_request::Seen;
 use interlock_proto::{WITNESSED_MAX, epoch_to_wire};
@@ -123,11 +122,15 @@ impl Accountant {
 
         let mut validators = Vec::new();
         for (&key, validator) in &roster.validators {
-            let mut duties = ValidatorDuties { key, attestation: Outcome::NotInSet, proposals: Vec::new() };
-            if let Some(Validator { index, .. }) = validator.filter(|it| it.must_attest(epoch)) {
-                let reward = rewards.get(&index).ok_or("its answer lacks some validators")?;
-                duties.attestation = if reward.is_included() { Outcome::Signed } else { Outcome::Missed };
-                duties.proposals = proposals.remove(&index).unwrap_or_default();
+            let mut duties = ValidatorDuties { key, absence: Some(Absence::Pending), proposals: Vec::new() };
+            match validator {
+                Some(validator) if validator.must_attest(epoch) => {
+                    let reward = rewards.get(&validator.index).ok_or("its answer lacks some validators")?;
+                    duties.absence = (!reward.is_included()).then_some(Absence::Missed);
+                    duties.proposals = proposals.remove(&validator.index).unwrap_or_default();
+                }
+                Some(validator) if epoch >= validator.exit_epoch => duties.absence = Some(Absence::Exited),
+                _ => {}
             }
             validators.push(duties);
         }

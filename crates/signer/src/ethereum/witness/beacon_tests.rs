@@ -6,7 +6,7 @@ mod beacon_node;
 use super::super::account::{Accountant, Roster};
 use super::*;
 use beacon_node::{BeaconNode, NETWORK, epoch_now};
-use interlock_core::witness::Outcome;
+use interlock_core::events::Absence;
 use interlock_core::{ChainIdentity, Digest};
 
 struct World {
@@ -69,12 +69,12 @@ async fn the_duties_of_an_epoch_are_those_that_the_node_shows() {
     let accountant = Accountant::new(std::slice::from_ref(&world.node.url)).unwrap();
 
     let note = accountant.read(&roster, epoch).await.unwrap();
-    let found = note.validators.iter().map(|it| (it.attestation, it.proposals.first().map(|it| it.is_made)));
+    let found = note.validators.iter().map(|it| (it.absence, it.proposals.first().map(|it| it.is_made)));
     let expected = [
-        (Outcome::Signed, Some(true)),
-        (Outcome::Missed, Some(false)),
-        (Outcome::NotInSet, None),
-        (Outcome::NotInSet, None),
+        (None, Some(true)),
+        (Some(Absence::Missed), Some(false)),
+        (Some(Absence::Exited), None),
+        (Some(Absence::Pending), None),
     ];
     assert_eq!((found.collect::<Vec<_>>(), note.has_proposals), (expected.to_vec(), true));
 
