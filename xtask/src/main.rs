@@ -21,6 +21,7 @@ mod mutants;
 mod mutation;
 mod no_std;
 mod packages;
+mod pager;
 mod power_cut;
 mod real_chain;
 mod release;
@@ -91,8 +92,8 @@ enum Task {
     ChainLife(chain_life::Options),
     /// 80 chains with faults and tasks of operators, after a rolling upgrade; one is a Cosmos SDK chain
     Fleet(fleet::Options),
-    /// Real Ethereum validator clients sign with Interlock while parts of it are killed, and two clients use the same
-    /// keys; one line for each run
+    /// Two Prysm stacks share their keys on a real beacon chain, through kills, an outage, an exit and a slashing. Then
+    /// their beacon nodes disagree. Needs root
     Ethereum(ethereum::Options),
     /// Real Solana validators share an identity while the active host fails. Needs root. The first run builds Agave,
     /// which takes an hour or more

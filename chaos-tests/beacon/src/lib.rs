@@ -4,9 +4,11 @@
 
 mod api;
 mod block;
+mod interop;
 mod judge;
 mod network;
 
 pub use api::BeaconNode;
+pub use interop::InteropKey;
 pub use judge::{Judge, Verdict};
 pub use network::{Duty, SLOTS_PER_EPOCH, TestNetwork, Work};

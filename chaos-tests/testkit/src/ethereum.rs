@@ -84,6 +84,20 @@ pub fn selection_proof(slot: u64, genesis_validators_root: &str) -> Value {
     })
 }
 
+/// The registration of a validator with block builders. `public_key` is in hex.
+#[must_use]
+pub fn registration(public_key: &str) -> Value {
+    json!({
+        "type": "VALIDATOR_REGISTRATION",
+        "validator_registration": {
+            "fee_recipient": format!("0x{}", "11".repeat(20)),
+            "gas_limit": "60000000",
+            "timestamp": "1800000000",
+            "pubkey": format!("0x{public_key}"),
+        },
+    })
+}
+
 /// The path for sign requests to a key. `public_key` is in hex.
 #[must_use]
 pub fn sign_path(public_key: &str) -> String {

@@ -8,7 +8,7 @@ const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate|perm
                      [--other-interlock PROGRAM] [--quick] \
                      [--clients N,N] [--fsync-extra-ms N,N] [--rtt-ms N,N|none] [--rounds N] \
                      [--directory D] [--plot FILE] \
-                     [--output json|table] [--keys N]";
+                     [--output json|table] [--keys N] [--witness]";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Task {
@@ -50,6 +50,8 @@ pub(crate) struct Options {
     pub(crate) measure: Duration,
     /// Throw-away keys of the bursts, and those of validators.
     pub(crate) keys: usize,
+    /// The Ethereum signer reads a beacon node.
+    pub(crate) has_witness: bool,
     /// On the file system that is measured.
     pub(crate) directory: PathBuf,
     /// Latency against load, as a picture.
@@ -84,6 +86,7 @@ impl Options {
             rtt_ms: vec![20, 80],
             rounds: 5,
             keys: if task == Task::Ethereum { 50_000 } else { 31_250 },
+            has_witness: false,
             warm_up: Duration::from_millis(1000),
             measure: Duration::from_secs(5),
             directory: std::env::temp_dir(),
@@ -96,6 +99,10 @@ impl Options {
                 options.rounds = 2;
                 options.warm_up = Duration::from_millis(500);
                 options.measure = Duration::from_millis(1500);
+                continue;
+            }
+            if *argument == "--witness" {
+                options.has_witness = true;
                 continue;
             }
             let value = arguments.next().ok_or(USAGE)?;

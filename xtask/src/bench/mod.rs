@@ -37,7 +37,7 @@ pub(crate) enum Bench {
     /// The attestations of a slot with 50,000 validators, compared with BLS signing alone and with the statements that
     /// Web3Signer sends to PostgreSQL
     Ethereum {
-        /// --shipped, --keys N, --output json|table
+        /// --shipped, --keys N, --witness, --output json|table
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },

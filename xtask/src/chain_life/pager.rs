@@ -3,11 +3,9 @@
 //! Two pagers follow the rules of PagerDuty. The webhook calls one. A real Prometheus and Alertmanager call the other,
 //! with the files of `deploy/prometheus`.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use interlock_testkit::http_server::{Request, Server, response};
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, RunError};
 use interlock_testkit::stakechain::Node;
@@ -16,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::{FEW_BLOCKS, Life, Setup, wait_for_halt};
 use crate::guard::{require, wait, wait_until_current};
+use crate::pager::{Calls, Pager};
 use crate::watch::Prometheus;
 use crate::{Outcome, workspace_root};
 
@@ -26,44 +25,6 @@ const QUIET_BLOCKS: u64 = 100;
 /// Prometheus reads each second. Without the announcement, both pagers ring long before this.
 const LONG_HALT: &str = "count_over_time(count(interlock_problem{severity=\"critical\"})[10m:1s]) > 60";
 const CRITICAL_ALERTS: &str = "count_over_time(ALERTS{severity=\"critical\", alertstate=\"firing\"}[1h])";
-
-struct Pager {
-    name: &'static str,
-    server: Server,
-}
-
-#[derive(Debug, Default, Clone, Copy, PartialEq)]
-struct Calls {
-    pages: u64,
-    ends: u64,
-}
-
-impl Pager {
-    fn start(name: &'static str) -> Self {
-        Self { name, server: Server::start(|_| response("202 Accepted", r#"{"status": "success"}"#)) }
-    }
-
-    /// A trigger of any severity pages, unless its incident is open.
-    fn require(&self, expected: Calls) -> Outcome<()> {
-        let mut open = BTreeSet::new();
-        let mut calls = Calls::default();
-        let mut lines = Vec::new();
-        for event in self.server.requests().iter().map(Request::json) {
-            let incident = json::text(&event, "/dedup_key")?;
-            let action = json::text(&event, "/event_action")?;
-            match action {
-                "trigger" => calls.pages += u64::from(open.insert(incident.to_owned())),
-                "resolve" => calls.ends += u64::from(open.remove(incident)),
-                _ => return Err(format!("unknown action: {event}").into()),
-            }
-            lines.push(format!("{action} {incident}: {}", event["payload"]["summary"]));
-        }
-        require(
-            calls == expected,
-            format!("{}: {calls:?}, not {expected:?}\n{}", self.name, lines.join("\n")),
-        )
-    }
-}
 
 struct OnCall {
     life: Life,
@@ -78,10 +39,7 @@ pub(super) fn run(interlock: &Path, program: PathBuf, directory: &Path) -> Outco
     let pagers = ["webhook", "Alertmanager"].map(Pager::start);
     let (alertmanager, _process) = start_alertmanager(directory, &token, &pagers[1])?;
 
-    let webhook = format!(
-        "\n[webhook]\nformat = 'pagerduty'\nseverity = 'critical'\ntoken_file = {token:?}\nurl = '{}'\n",
-        pagers[0].server.url()
-    );
+    let webhook = pagers[0].webhook(&token);
     let setup = Setup { key_name: "val", testnet_run: None, window: WINDOW, node_settings: &webhook };
     let mut life = Life::start(interlock, program, directory, setup)?;
     life.nodes().filter(|node| node.process.is_none()).try_for_each(Node::start)?;

@@ -6,12 +6,16 @@
 //! The time limit and the pauses are those of Nimbus at commit f54a036. Nimbus retries only after 404, 412, 500 or a
 //! lost connection, but this client retries after every failure. Prysm 7.1.2 opens many new connections, but this
 //! client keeps them.
+//!
+//! Lodestar asks for the selection proofs of all keys in one loop, and for their registrations in one batch. After one
+//! refusal, it drops the work of all keys. This client then drops all duties until its next batch.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use interlock_http::{Client, Request, Settings, StatusCode, Target, header};
-use interlock_testkit::ethereum::sign_path;
+use interlock_testkit::ethereum::{registration, selection_proof, sign_path};
 use serde_json::Value;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -19,7 +23,7 @@ use tokio::time::timeout;
 use super::answers::{Answers, Open, Place, Reply};
 use super::chain::is_chance;
 use super::clock::Requests;
-use super::duties::{Duty, Network};
+use super::duties::{Duty, GENESIS_VALIDATORS_ROOT, Network};
 use super::validator::Life;
 use crate::random::mix;
 
@@ -27,6 +31,8 @@ use crate::random::mix;
 const DUTY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Nimbus's pauses before each retry.
 const PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
+/// Slots between two batches.
+const BATCH_SLOTS: u64 = 32;
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 
 /// A validator client of all Ethereum keys.
@@ -55,6 +61,7 @@ struct Running {
     client: ValidatorClient,
     /// Each key has its own connection. They close when the client ends.
     connections: Vec<Client>,
+    has_dropped_duties: AtomicBool,
 }
 
 impl Life for ValidatorClient {
@@ -66,6 +73,7 @@ impl Life for ValidatorClient {
         let (running, network) = (Arc::new(Running::start(self)), &self.network);
         let mut asking = JoinSet::new();
         let mut slot = network.slot_at(Instant::now()) + 1;
+        let mut batch_slot = slot + BATCH_SLOTS;
         loop {
             tokio::time::sleep_until(network.begin_of(slot).into()).await;
             let now = network.slot_at(Instant::now());
@@ -73,6 +81,10 @@ impl Life for ValidatorClient {
                 // The clock may have been set back.
                 slot = now + 1;
                 continue;
+            }
+            if slot >= batch_slot {
+                batch_slot = slot + BATCH_SLOTS;
+                asking.spawn(Arc::clone(&running).ask_for_batch(slot));
             }
             let (client, keys) = (self.number(), self.keys.len());
             let block = network.proposer(slot, keys).map(|key| (key, network.block(slot, client)));
@@ -103,10 +115,25 @@ impl Running {
             reuse: true,
         };
         let connection = |_| Client::new(client.target.clone(), &settings).expect("no certificates to read");
-        Self { client: client.clone(), connections: client.keys.iter().map(connection).collect() }
+        let connections = client.keys.iter().map(connection).collect();
+        Self { client: client.clone(), connections, has_dropped_duties: AtomicBool::new(false) }
+    }
+
+    async fn ask_for_batch(self: Arc<Self>, slot: u64) {
+        let mut is_refused = false;
+        for (ClientKey { public_key, .. }, connection) in self.client.keys.iter().zip(&self.connections) {
+            for request in [selection_proof(slot, GENESIS_VALIDATORS_ROOT), registration(public_key)] {
+                let reply = exchange(connection, &sign_path(public_key), &request).await;
+                is_refused |= matches!(reply, Reply::Refused(_));
+            }
+        }
+        self.has_dropped_duties.store(is_refused, Ordering::Relaxed);
     }
 
     async fn fulfil(&self, key: usize, duty: Duty) {
+        if self.has_dropped_duties.load(Ordering::Relaxed) {
+            return;
+        }
         let client = self.client.number();
         let is_signed = timeout(DUTY_TIMEOUT, self.ask_until_signed(key, duty)).await.unwrap_or(false);
         let draw = mix(mix(duty.slot()) ^ mix(key as u64) ^ u64::from(client));
@@ -135,16 +162,16 @@ impl Running {
         let height = i64::try_from(client.network.slot_of(duty)).unwrap_or(i64::MAX);
         let place = Place { height, round: 0, step: duty.name() };
         let open = Open::new(&client.answers, *index, client.signer, place, duty.sign_bytes());
-        let reply = exchange(connection, &sign_path(public_key), duty).await;
+        let reply = exchange(connection, &sign_path(public_key), &duty.request()).await;
         let is_signed = matches!(reply, Reply::Signature(_));
         open.end(reply);
         is_signed
     }
 }
 
-async fn exchange(signer: &Client, path: &str, duty: Duty) -> Reply {
+async fn exchange(signer: &Client, path: &str, request: &Value) -> Reply {
     let json = header::HeaderValue::from_static("application/json");
-    let request = Request::post(path, duty.request().to_string());
+    let request = Request::post(path, request.to_string());
     let request = request.header(header::ACCEPT, json.clone()).header(header::CONTENT_TYPE, json);
     let Ok(answer) = signer.send(request).await else {
         return Reply::Nothing("no answer");

@@ -10,6 +10,7 @@ mod device;
 mod error;
 mod hosts;
 mod line;
+mod loopback;
 mod measure;
 mod namespace;
 mod parcels;
@@ -21,5 +22,6 @@ pub use able::{Standing, only_this_test, stand_in_own_user_namespace, standing, 
 pub use error::LabError;
 pub use hosts::{Host, HostPlan, Lab};
 pub use line::LineSettings;
+pub use loopback::with_only_loopback;
 pub use measure::Rtt;
 pub use table::Counts;

@@ -4,6 +4,7 @@
 //! says little by itself: beside it stands what BLS signing alone takes for the same messages, in the same run.
 
 mod approvals;
+mod beacon;
 mod keys;
 mod load;
 mod looks;
@@ -50,11 +51,19 @@ pub(crate) async fn run(options: &Options) -> Outcome<()> {
     let mut report = json!({ "figure": "ethereum", "keys": options.keys });
     report["keys_added_ms"] = operator.add(&keys)?;
     report["keys_imported_ms"] = operator.import(&keys)?;
-    let signer = Signer::start(&operator, &keys)?;
+    // The witness reads its first epoch at the start, so that work is beside the measured slots.
+    let public_keys = (0..keys.count()).map(|key| keys.public(key));
+    let beacon = options.has_witness.then(|| beacon::start(public_keys)).transpose()?;
+    let witness =
+        beacon.as_ref().map(|node| format!("[ethereum.witness]\nbeacon_nodes = [{:?}]\n", node.url()));
+    let signer = Signer::start(&operator, &keys, &witness.unwrap_or_default())?;
     report["signer_enrolled_ms"] = ms(signer.enrolled_in);
     report["signer_started_ms"] = ms(signer.started_in);
     let duties = Duties::new(&keys)?;
     attestations(&signer, &duties, &keys, &mut report).await?;
+    if let Some(beacon) = beacon {
+        report["beacon_requests"] = beacon.requests().len().into();
+    }
     report["looks"] = looks::measure(&operator, &guard.http)?;
     drop(signer);
     say("approvals without requests and signatures");
@@ -181,14 +190,14 @@ struct Signer {
 }
 
 impl Signer {
-    fn start(operator: &Operator<'_>, keys: &ValidatorKeys) -> Outcome<Self> {
+    fn start(operator: &Operator<'_>, keys: &ValidatorKeys, witness: &str) -> Outcome<Self> {
         say("enrolling and starting the signer");
         let folder = operator.home.join("keys");
         std::fs::create_dir(&folder)?;
         std::fs::write(folder.join("keys.yaml"), keys.configuration()?)?;
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
         let ethereum = format!(
-            "\n[ethereum]\nnetwork = {:?}\nlisten = \"{address}\"\nkey_configurations = {folder:?}\n",
+            "\n[ethereum]\nnetwork = {:?}\nlisten = \"{address}\"\nkey_configurations = {folder:?}\n{witness}",
             messages::NETWORK
         );
         let Guard { files, members, .. } = operator.guard;
