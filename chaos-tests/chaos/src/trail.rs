@@ -169,6 +169,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
         Action::DiscardJump { .. } => change("jump discarded"),
         Action::CheckHistory => change("history checked"),
         Action::Report { claim: None, .. } => change("reported"),
+        Action::ExplainHeight { .. } => Item::Other { what: "height explained".to_owned() },
         Action::SetShare { .. } => Item::Other { what: "share set".to_owned() },
         Action::Announce { .. } => Item::Other { what: "work announced".to_owned() },
         Action::Witness { .. } => Item::Other { what: "witnessed".to_owned() },

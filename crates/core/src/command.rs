@@ -4,9 +4,9 @@
 use crate::announcement::{Announcement, Step};
 use crate::book::{
     RULES_OLDEST, RULES_WITH_ANNOUNCEMENTS, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS,
-    RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY, RULES_WITH_REMOVAL,
-    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS,
-    RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
+    RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_OUTAGES, RULES_WITH_PRIMARY,
+    RULES_WITH_REMOVAL, RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS,
+    RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
 };
 use crate::generic::GenericClaim;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
@@ -282,6 +282,12 @@ pub enum Action {
         #[n(2)]
         reason: Reason,
     },
+    /// The leader finds that an outage explains this height (R13).
+    #[n(24)]
+    ExplainHeight {
+        #[n(0)]
+        height: u64,
+    },
 }
 
 fn is_empty<T>(list: &&Vec<T>) -> bool {
@@ -330,6 +336,7 @@ impl Action {
             | Self::Report { .. }
             | Self::DiscardJump { .. }
             | Self::CheckHistory
+            | Self::ExplainHeight { .. }
             | Self::SetShare { .. }
             | Self::Witness { .. } => None,
         }
@@ -344,6 +351,7 @@ impl Action {
             Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
             Self::SetPrimary { .. } => RULES_WITH_PRIMARY,
             Self::Announce { .. } => RULES_WITH_ANNOUNCEMENTS,
+            Self::ExplainHeight { .. } => RULES_WITH_OUTAGES,
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { clusters, .. } if !clusters.is_empty() => RULES_WITH_KEPT_REPORTS,
             Self::Report { claim: Some(Claim::Generic(GenericClaim { pending: Some(_), .. })), .. }

@@ -32,7 +32,8 @@ impl KeyRecord {
         let asked = LeaseContext { cluster, key, epoch: self.epoch_to_ask(), at, rules };
         let approved = book::approve(&mut self.clone(), asked, holder, intent);
         let now = approved.map(|approved| approved.approval);
-        let by_record = match self.watermark.judge(intent, self.epoch, self.policy, rules) {
+        let policy = self.policy_from(self.watermark.height());
+        let by_record = match self.watermark.judge(intent, self.epoch, policy, rules) {
             Ok(Judgement::Advance) => Ok(Approval::Fresh),
             Ok(Judgement::Repeat(_)) => Ok(Approval::Repeat),
             Err(denial) => Err(denial),

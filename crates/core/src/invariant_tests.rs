@@ -53,6 +53,7 @@ pub(crate) fn record() -> KeyRecord {
         shares: None,
         is_starting: false,
         freezes_by_default: false,
+        explained_height: None,
         primary: None,
     }
 }

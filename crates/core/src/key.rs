@@ -270,7 +270,8 @@ impl fmt::Display for KeyState {
 /// The operator's settings of a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct Policy {
-    /// Most heights that one approval, reservation or import may advance. An operator must confirm a larger jump.
+    /// Most heights that one approval, reservation or import may advance. An operator must confirm a larger jump,
+    /// unless this is the default of CometBFT and an outage explains it.
     #[n(0)]
     pub max_jump_heights: u64,
     /// Whether the lock rule applies after a change of holder or validator node. CometBFT only.
@@ -376,6 +377,9 @@ pub struct KeyRecord {
     /// The signer that should have the lease. Invariant: it is registered. No approval depends on it.
     #[n(18)]
     pub primary: Option<Box<Primary>>,
+    /// An outage explains this height, so R13 counts from it.
+    #[n(19)]
+    pub explained_height: Option<u64>,
 }
 
 /// See [`KeyRecord::primary`].

@@ -38,6 +38,7 @@ mod lease;
 pub mod local_history;
 mod names;
 mod operator;
+mod outage;
 mod refusal;
 pub mod rule;
 mod shared;

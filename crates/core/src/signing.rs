@@ -29,7 +29,8 @@ pub(crate) fn approve(
     if let Some(up_to_height) = record.window_height {
         return Err(Denial::WindowOpen { up_to_height, asked: intent.position() });
     }
-    let approved = judge_and_advance(&mut record.watermark, record.policy, context, intent)?;
+    let policy = record.policy_from(record.watermark.height());
+    let approved = judge_and_advance(&mut record.watermark, policy, context, intent)?;
     record.unused = None;
     record.is_starting &= approved.approval != Approval::Fresh;
     Ok(approved)
@@ -104,7 +105,7 @@ pub(crate) fn reserve(
         epoch: context.epoch,
         up_to_height: reserved,
         watermark: record.watermark.clone(),
-        policy: record.policy,
+        policy: record.policy_from(record.watermark.height()),
         at: context.at,
         repeat: before == Some(reserved),
     }))
@@ -120,7 +121,8 @@ fn check_window_start(record: &KeyRecord, height: u64) -> Result<(), Denial> {
     if height < settled_height {
         return Err(Denial::WindowBelow { settled_height, height });
     }
-    let (reach_height, max_jump_heights) = (record.reach_height(), record.policy.max_jump_heights);
+    let reach_height = record.reach_height();
+    let max_jump_heights = record.policy_from(reach_height).max_jump_heights;
     if height.saturating_sub(reach_height) > max_jump_heights {
         return Err(Denial::Jump { settled_height: reach_height, asked_height: height, max_jump_heights });
     }

@@ -3,14 +3,17 @@
 //! Replicas that applied the same log have the same bytes.
 
 use crate::audit::AuditChain;
-use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS, Sources};
+use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS, RULES_WITH_OUTAGES, Sources};
 use crate::command::{Action, Command};
 use crate::events::{Recorded, Stamp, TrailHead, TrailView};
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
-use crate::key::KeyRecord;
+use crate::intent::Position;
+use crate::key::{KeyRecord, Protocol};
+use crate::outage::{Progress, Reached};
 use crate::text::{KeyName, Reason};
-use crate::verdict::Verdict;
+use crate::verdict::{Approval, Verdict};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
@@ -30,6 +33,9 @@ pub struct State {
     /// `None` before the first entry with a stamp.
     #[n(3)]
     trail: Option<Box<TrailHead>>,
+    /// Of the CometBFT keys that have signed under rule version 9 or later. No verdict reads it.
+    #[cbor(n(4), skip_if = "BTreeMap::is_empty")]
+    progress: BTreeMap<KeyId, Progress>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -50,7 +56,13 @@ pub enum StateError {
 impl State {
     /// The state of a cluster before its first command. Only `node format` and a replay from the start create it (S6).
     pub fn genesis(cluster: ClusterId) -> Self {
-        Self { book: Book::new(cluster), applied: None, chain: AuditChain::start(), trail: None }
+        Self {
+            book: Book::new(cluster),
+            applied: None,
+            chain: AuditChain::start(),
+            trail: None,
+            progress: BTreeMap::new(),
+        }
     }
 
     /// The first state of a new cluster after a restore or a forced recovery.
@@ -86,7 +98,8 @@ impl State {
     /// The audit chain starts with a digest of the state. So replicas that were restored from different backups differ
     /// from the first command on.
     fn first_of(book: Book, trail: Option<Box<TrailHead>>) -> Self {
-        let mut restored = Self { book, applied: None, chain: AuditChain::start(), trail };
+        let mut restored =
+            Self { book, applied: None, chain: AuditChain::start(), trail, progress: BTreeMap::new() };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored
     }
@@ -167,6 +180,10 @@ impl State {
         if stamp.is_none() && self.trail().is_none() {
             return Recorded::default();
         }
+        if let Some(stamp) = stamp.filter(|_| self.rule_version() >= RULES_WITH_OUTAGES) {
+            verdicts.iter().for_each(|verdict| self.record_progress(verdict, stamp.unix_ms));
+        }
+
         let trail = self.trail.get_or_insert_with(|| {
             let is_addition = |(command, verdict): &(&Command, &Verdict)| {
                 matches!((&command.action, verdict), (Action::AddKey(_), Verdict::Changed { version: 1 }))
@@ -184,6 +201,26 @@ impl State {
             verdicts,
             self.applied.map(|at| (at, self.chain)),
         )
+    }
+
+    fn record_progress(&mut self, verdict: &Verdict, unix_ms: u64) {
+        let (key, is_cometbft, height) = match verdict {
+            Verdict::Approved(approved) if approved.approval == Approval::Fresh => {
+                (approved.key, matches!(approved.position, Position::Cometbft(_)), approved.position.height())
+            }
+            Verdict::Reserved(reserved) => {
+                (reserved.key, reserved.watermark.protocol() == Protocol::Cometbft, reserved.up_to_height)
+            }
+            _ => return,
+        };
+        if is_cometbft {
+            let now = Reached { height, unix_ms };
+            self.progress.entry(key).or_insert(Progress::new(now)).advance(now);
+        }
+    }
+
+    pub(crate) fn progress(&self, key: KeyId) -> Option<&Progress> {
+        self.progress.get(&key)
     }
 
     /// `None`: no entry has had a stamp.

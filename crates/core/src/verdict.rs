@@ -115,7 +115,7 @@ pub struct Reserved {
     /// The record of the key when the window was opened. The cluster does not change it while the window is open.
     #[n(4)]
     pub watermark: Watermark,
-    /// The key's policy. It does not change while the window is open.
+    /// The key's policy. While the window is open, only an outage changes it: that widens the limit of R13.
     #[n(5)]
     pub policy: Policy,
     #[n(6)]

@@ -65,6 +65,7 @@ impl Windows {
         {
             if reserved.up_to_height > open.up_to_height {
                 (open.up_to_height, open.at) = (reserved.up_to_height, reserved.at);
+                open.policy = reserved.policy;
             }
             return Ok(());
         }

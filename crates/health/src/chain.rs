@@ -81,6 +81,8 @@ pub struct ChainFacts {
     /// A setting asks for a freeze, but there is no node to watch.
     pub is_unwatched: bool,
     pub downtime: Option<Downtime>,
+    /// The highest height that the time since the key's last vote explains (R13).
+    pub height_by_time: Option<u64>,
     pub nodes: Vec<WatchedNode>,
     /// Of an Ethereum validator: the newest recorded epochs, as far back as each lacks its attestation.
     pub missed_epochs: Range<u64>,
@@ -145,7 +147,8 @@ fn assess_small_loss(chain: &ChainFacts, key: &Subject, had_it: bool) -> Option<
     lasts.then(|| Problem::of(Kind::LosingBlocks, key, "it keeps missing single blocks"))
 }
 
-/// R13 refuses a vote that is too far above the last one. Only an operator can say that the height is true.
+/// R13 refuses a vote that is too far above the last one.
+/// If the time does not explain the height, an operator can confirm it.
 fn assess_return(facts: &KeyFacts<'_>, chain: &ChainFacts, key: &Subject) -> Option<Problem> {
     // An import would count as the statement after a restore. That needs a margin, which the lift names (R39).
     if facts.record.state.name() == interlock_core::StateName::Quarantined {
@@ -154,10 +157,11 @@ fn assess_return(facts: &KeyFacts<'_>, chain: &ChainFacts, key: &Subject) -> Opt
 
     let (record, height) = (facts.record, chain.blocks.last()?.height);
     let limit = record.policy.max_jump_heights;
-    let is_far = height.saturating_sub(record.reach_height()) > limit - limit / 4;
+    let explained = record.reach_height().max(chain.height_by_time.unwrap_or(0));
+    let is_far = height.saturating_sub(explained) > limit - limit / 4;
     (is_far && chain.standing? != Standing::Tombstoned).then(|| {
         let text = format!(
-            "a vote more than {limit} heights after its last one is refused: before it returns, run `interlock key import {} \
+            "a vote more than {limit} heights after its last one can be refused: before it returns, run `interlock key import {} \
              --at-height HEIGHT --confirm-jump --reason TEXT`",
             word(&record.name)
         );

@@ -129,6 +129,7 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         Action::Report { signer, claim: None, .. } => {
             format!("report of {signer}: no further local watermark")
         }
+        Action::ExplainHeight { height } => format!("an outage explains height {height}"),
         Action::SetShare { signer, share: Some(share) } => format!("signer {signer} has share {}", share.id),
         Action::SetShare { signer, share: None } => format!("signer {signer} has the whole key"),
         Action::Witness { signer, seen } => format!("witness {signer} saw {}", witnessed(seen)),

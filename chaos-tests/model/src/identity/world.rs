@@ -102,6 +102,7 @@ impl IdentitySetting {
             shares: None,
             is_starting: false,
             freezes_by_default: false,
+            explained_height: None,
             primary: None,
         }
     }

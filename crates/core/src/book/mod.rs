@@ -27,7 +27,7 @@ use crate::shared::Pool;
 use crate::signing::{self, LeaseContext};
 use crate::text::KeyName;
 use crate::verdict::{Approved, Verdict};
-use crate::{lease, operator, split, witness};
+use crate::{lease, operator, outage, split, witness};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::ops::Bound;
@@ -55,7 +55,7 @@ pub const RULES_OLDEST: u32 = 1;
 ///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain;
 ///   a record says whether its witnesses freeze the key by default; log entries have stamps for the event trail.
 /// - 9: a restored cluster keeps reports and statements apart, and one rule ends each quarantine; planned work is
-///   announced.
+///   announced; an outage explains a far height.
 pub const RULES_NEWEST: u32 = 9;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -100,6 +100,8 @@ const RULES_WITH_FACTS: u32 = 9;
 /// A key can have a primary.
 pub const RULES_WITH_PRIMARY: u32 = 9;
 pub(crate) const RULES_WITH_ANNOUNCEMENTS: u32 = 9;
+/// An outage explains a far height.
+pub(crate) const RULES_WITH_OUTAGES: u32 = 9;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -478,6 +480,7 @@ fn change(
         Action::SetPrimary { expected_version, signer, reason: _ } => {
             operator::set_primary(record, *expected_version, signer.as_ref(), settings)
         }
+        Action::ExplainHeight { height } => outage::explain(record, *height, settings),
         Action::SetShare { signer, share } => split::set_share(record, signer, *share, settings),
         Action::Witness { signer, seen: _ } => witness::accept(record, signer, settings),
         Action::Retire { expected_version, reason } => operator::retire(record, *expected_version, reason),
@@ -517,6 +520,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         shares: None,
         is_starting: false,
         freezes_by_default: false,
+        explained_height: None,
         primary: None,
     }
 }

@@ -16,6 +16,7 @@ mod filepv;
 mod golden;
 mod lock;
 mod oracle;
+mod outages;
 mod primary;
 mod properties;
 mod regressions;

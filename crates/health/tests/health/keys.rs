@@ -307,14 +307,24 @@ fn the_approvals_of_a_key_count_after_it_became_shared() {
 
 /// Bug: the advised import had no margin, and counted as the statement about a lost signer.
 #[test]
-fn a_quarantined_key_is_not_told_to_import_the_height_of_its_chain() {
+fn a_key_is_told_to_import_the_height_of_its_chain_only_if_that_is_needed_and_safe() {
     use interlock_core::witness::{Block, Outcome};
     use interlock_health::{ChainFacts, Standing};
     let quarantined = KeyState::Quarantined { reason: "lost".parse().unwrap(), frozen: None };
-    for (state, is_told) in [(KeyState::Active, true), (quarantined, false)] {
+    for (state, height_by_time, is_told) in [
+        (KeyState::Active, None, true),
+        (KeyState::Active, Some(800_000), true),
+        (KeyState::Active, Some(900_000), false),
+        (quarantined, None, false),
+    ] {
         let mut world = World::new(KeyType::Cometbft);
         let blocks = [Block { height: 900_000, unix_seconds: 0, outcome: Outcome::NotIncluded }].into();
-        world.chain = Some(ChainFacts { blocks, standing: Some(Standing::InSet), ..ChainFacts::default() });
+        world.chain = Some(ChainFacts {
+            blocks,
+            standing: Some(Standing::InSet),
+            height_by_time,
+            ..ChainFacts::default()
+        });
         world.record.state = state;
         assert_eq!(world.look().problems.iter().any(|problem| problem.kind == Kind::JumpAhead), is_told);
     }

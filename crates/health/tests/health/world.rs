@@ -163,6 +163,7 @@ impl World {
             shares: None,
             is_starting: false,
             freezes_by_default: false,
+            explained_height: None,
             primary: None,
         };
         Self {

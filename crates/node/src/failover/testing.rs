@@ -65,6 +65,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         shares: None,
         is_starting: false,
         freezes_by_default: false,
+        explained_height: None,
         primary: None,
     }
 }

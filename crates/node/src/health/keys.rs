@@ -128,6 +128,9 @@ impl<'a> KeyLook<'a> {
                     if record.chain.protocol() == Protocol::Ethereum {
                         chain = validator_facts(applied.state.trail(), key, chain);
                     }
+                    if let Some(chain) = &mut chain {
+                        chain.height_by_time = applied.state.height_by_time(key, self.now_ms);
+                    }
                     let duplicate =
                         applied.state.book().under_other_protocol(&record.chain, &record.public_key);
                     let facts =

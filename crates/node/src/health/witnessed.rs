@@ -246,6 +246,7 @@ pub(super) fn chain_facts(
             .and_then(|view| view.downtime),
         nodes: views().flat_map(|view| view.nodes.clone()).collect(),
         missed_epochs: 0..0,
+        height_by_time: None,
     })
 }
 

@@ -8,6 +8,7 @@ use crate::proposer::ProposeError;
 use crate::service::Shared;
 use crate::service::answer::no_verdict;
 use crate::service::guard::check_registered;
+use crate::service::outage;
 use crate::service::split_keys::check_pace;
 use interlock_core::{Action, Approval, Approved, ClusterId, Command, Epoch, Holder, SignerId, Verdict};
 use interlock_proto::v1::item_outcome::Outcome;
@@ -34,8 +35,11 @@ pub(super) async fn serve(
     registered.reduce(Result::or).unwrap_or(Ok(()))?;
     let too_fast: Vec<_> = commands.iter().map(|command| check_pace(shared, command).err()).collect();
     let in_pace = commands.into_iter().zip(&too_fast).filter(|(_, denial)| denial.is_none());
-    let mut proposed =
-        shared.proposer.propose_each(in_pace.map(|(command, _)| command).collect()).await.into_iter();
+    let in_pace: Vec<Command> = in_pace.map(|(command, _)| command).collect();
+    for command in &in_pace {
+        outage::explain(shared, command).await;
+    }
+    let mut proposed = shared.proposer.propose_each(in_pace).await.into_iter();
     let verdict = |denial: Option<_>| denial.map(|it| Ok(Verdict::Denied(it))).or_else(|| proposed.next());
     let verdicts: Vec<_> = too_fast.into_iter().filter_map(verdict).collect();
     if let Some(refused) = none_committed(&verdicts) {

@@ -30,6 +30,7 @@ fn record(state: KeyState) -> KeyRecord {
         shares: None,
         is_starting: false,
         freezes_by_default: false,
+        explained_height: None,
         primary: None,
     }
 }

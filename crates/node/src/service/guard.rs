@@ -4,7 +4,7 @@ use crate::admission::caller::calling_signer;
 use crate::service::answer::{Reply, changed, no_verdict, unexpected_verdict};
 use crate::service::keys_page::with_evidence;
 use crate::service::session::{self, SessionStream};
-use crate::service::{Shared, approve_batch, operator, report, split_keys, unary, witness};
+use crate::service::{Shared, approve_batch, operator, outage, report, split_keys, unary, witness};
 use interlock_core::text::word;
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
@@ -53,7 +53,10 @@ impl Guard for GuardService {
         let action = Action::Approve { holder, epoch: Epoch(request.epoch), intent };
         let command = self.command(&request.cluster_id, &request.key_id, action)?;
         let verdict = match split_keys::check_pace(&self.shared, &command) {
-            Ok(()) => self.shared.proposer.propose_as(id, command).await.map_err(no_verdict)?,
+            Ok(()) => {
+                outage::explain(&self.shared, &command).await;
+                self.shared.proposer.propose_as(id, command).await.map_err(no_verdict)?
+            }
             Err(denial) => Verdict::Denied(denial),
         };
         let outcome = match &verdict {
@@ -104,6 +107,7 @@ impl Guard for GuardService {
         let (epoch, height, up_to_height) = (Epoch(request.epoch), request.height, request.up_to_height);
         let action = Action::Reserve { holder, epoch, height, up_to_height };
         let command = self.command(&request.cluster_id, &request.key_id, action)?;
+        outage::explain(&self.shared, &command).await;
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         let outcome = match &verdict {
             Verdict::Reserved(reserved) => reserve_response::Outcome::Reserved(reserved_to_wire(reserved)),

@@ -23,6 +23,7 @@ mod keys_page;
 mod many;
 mod membership;
 mod operator;
+mod outage;
 mod outlet;
 mod pace;
 mod peer;

@@ -4,6 +4,7 @@ use crate::service::Shared;
 use crate::service::answer::no_verdict;
 use crate::service::pace::Pace;
 use crate::sessions::of_signer;
+use crate::wall_clock::unix_ms;
 use interlock_core::book::RULES_WITH_SPLITS;
 use interlock_core::{Action, Command, Denial, Intent, Protocol, SignerId, Verdict};
 use interlock_proto::{cluster_id, key_id, key_to_wire, share_from_wire, v1};
@@ -46,10 +47,13 @@ pub(super) fn check_pace(shared: &Shared, command: &Command) -> Result<(), Denia
     };
     let split = shared.state.read(|applied| {
         let record = applied.state.key(command.key).filter(|record| record.is_split())?;
-        Some((record.reach_height(), record.policy.max_jump_heights, record.signers.clone()))
+        // A new leader does not know how long the key was away, but the log does.
+        let by_time = applied.state.height_by_time(command.key, unix_ms().unwrap_or(0));
+        Some((record.reach_height(), record.policy.max_jump_heights, record.signers.clone(), by_time))
     });
     // A follower proposes nothing.
-    let Some((reached, max_jump_heights, signers)) = split.filter(|_| shared.raft.is_leader()) else {
+    let Some((reached, max_jump_heights, signers, by_time)) = split.filter(|_| shared.raft.is_leader())
+    else {
         return Ok(());
     };
     let seen = shared.sessions.read(|table| {
@@ -61,8 +65,10 @@ pub(super) fn check_pace(shared: &Shared, command: &Command) -> Result<(), Denia
     // A pace is consistent after each call.
     let (mut paces, now) = (shared.paces.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
     let pace = paces.entry(command.key).or_insert_with(|| Pace::new(reached, now));
-    let (limit, asked_height) =
-        (pace.limit(reached, seen.unwrap_or(0), max_jump_heights, now), intent.position().height());
+    let (limit, asked_height) = (
+        pace.limit(reached, seen.max(by_time).unwrap_or(0), max_jump_heights, now),
+        intent.position().height(),
+    );
     if asked_height <= limit {
         return Ok(());
     }

@@ -259,7 +259,7 @@ fn changes(found: &Collected) -> Vec<Line> {
     for Placed { place, what } in &found.changes {
         let text = match what.kind {
             "share-reported" | "history-reported" | "history-checked" | "rules-raised"
-            | "leader-transfer" | "backup-saved" | "exported" => continue,
+            | "height-explained" | "leader-transfer" | "backup-saved" | "exported" => continue,
             "jailed" => "The chain jailed the validator".to_owned(),
             "slashed" => "The chain slashed the validator for a double sign".to_owned(),
             "validator-slashed" => "A beacon node shows the validator as slashed".to_owned(),

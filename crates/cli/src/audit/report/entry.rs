@@ -198,6 +198,7 @@ fn change(action: &Action) -> Option<Change> {
             Some(format!("signer {signer}: up to height {}", claim.reach_height())),
         ),
         Action::CheckHistory => unsigned("history-checked", None),
+        Action::ExplainHeight { height } => unsigned("height-explained", Some(format!("height {height}"))),
         Action::SetShare { signer, share } => {
             let what = share.map_or("the whole key".to_owned(), |share| format!("share {}", share.id));
             unsigned("share-reported", Some(format!("signer {signer}: {what}")))

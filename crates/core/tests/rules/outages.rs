@@ -1,0 +1,102 @@
+//! R13 after an outage: the chain's own height passes, and a wrong one costs no more than the outage did.
+
+use crate::build::{CLUSTER, COMETBFT, Machine, holder, intent, key_id};
+use interlock_core::cometbft::{Position, Step};
+use interlock_core::events::Stamp;
+use interlock_core::{Action, Command, Epoch, Intent, KeyId, Policy, State, Verdict, Windows};
+use proptest::prelude::*;
+
+const LIMIT: u64 = 10_000;
+
+/// A leader, a replica that gets only its log and snapshots, and the holder of the lease.
+#[derive(Clone)]
+struct Cluster {
+    leader: State,
+    replica: State,
+    log_index: u64,
+    windows: Option<Windows>,
+}
+
+impl Cluster {
+    fn new(policy: Policy, rules: u32) -> Self {
+        let mut machine = Machine::holding(0, policy);
+        for rules in machine.state.rule_version() + 1..=rules {
+            let action = Action::RaiseRules { expected_rules: rules - 1, rules };
+            machine.apply(&Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
+        }
+        let windows =
+            (policy.window_heights > 0).then(|| Windows::new(CLUSTER, key_id(COMETBFT), holder(0, 1)));
+        Self { log_index: 100, replica: machine.state.clone(), leader: machine.state, windows }
+    }
+
+    fn commit(&mut self, command: &Command, unix_ms: u64) -> Verdict {
+        self.log_index += 1;
+        self.replica = State::from_bytes(&self.replica.to_bytes()).unwrap();
+        let (commands, stamp) = (std::slice::from_ref(command), Stamp { unix_ms, ..Stamp::default() });
+        let [verdict, _] = [&mut self.leader, &mut self.replica].map(|state| {
+            let mut verdicts = state.apply_batch(self.log_index, commands);
+            state.record(self.log_index, Some(&stamp), commands, &verdicts);
+            verdicts.remove(0)
+        });
+        assert_eq!(self.leader, self.replica);
+        verdict
+    }
+
+    /// Whether the holder may sign a vote at this height.
+    fn signs(&mut self, height: u64, unix_ms: u64, seen_height: Option<u64>) -> bool {
+        let vote = Intent::Cometbft(intent(Position { height, round: 0, step: Step::Prevote }, 1, 1, "node"));
+        let (holder, epoch) = (holder(0, 1), Epoch(1));
+        let action = match self.windows {
+            Some(_) => Action::Reserve { holder, epoch, height, up_to_height: height },
+            None => Action::Approve { holder, epoch, intent: vote.clone() },
+        };
+        let request = Command { cluster: CLUSTER, key: key_id(COMETBFT), action };
+
+        if let Some(explanation) = self.leader.explanation(&request, unix_ms, seen_height) {
+            self.commit(&explanation, unix_ms);
+        }
+        match (self.commit(&request, unix_ms), &mut self.windows) {
+            (Verdict::Reserved(reserved), Some(windows)) => {
+                windows.reserved(reserved).unwrap();
+                windows.approve(&vote).unwrap().is_ok()
+            }
+            (verdict, _) => !verdict.is_denied(),
+        }
+    }
+}
+
+proptest! {
+    #[test]
+    fn an_outage_explains_the_height_of_the_chain_and_little_more(
+        block_ms in (30..6_000_u64).prop_map(|half| 2 * half),
+        steps in prop::collection::vec(100..300_u64, 2..6),
+        missed in 1..20_000_000_u64,
+        halt_ms in prop_oneof![Just(0), 0..100_000_000_u64],
+        window_heights in prop_oneof![Just(0), Just(4)],
+        max_jump_heights in prop_oneof![3 => Just(LIMIT), 1 => 300..3 * LIMIT],
+        rules in prop_oneof![3 => Just(9), 1 => Just(8)],
+    ) {
+        let mut cluster = Cluster::new(Policy { window_heights, max_jump_heights, ..Policy::default() }, rules);
+        let mut last = 0;
+        for step in steps {
+            last += step;
+            prop_assert!(cluster.signs(last, last * block_ms, None));
+        }
+
+        // The chain halts once before the outage.
+        last += 100;
+        prop_assert!(cluster.signs(last, last * block_ms + halt_ms, None));
+        let height = last + missed;
+        let now = height * block_ms + halt_ms;
+        let signs = |height, now, seen_height| cluster.clone().signs(height, now, seen_height);
+
+        let is_fixed = rules < 9 || max_jump_heights != LIMIT;
+        let passes = !is_fixed || missed <= max_jump_heights;
+        prop_assert_eq!(signs(height, now, None), passes, "by the time");
+        prop_assert_eq!(signs(height, 0, Some(height - 1)), passes, "by another node, with a wrong clock");
+
+        let wrong = last + 2 * missed + LIMIT.max(max_jump_heights) + 1;
+        prop_assert!(!signs(wrong, now, None) && !signs(wrong, now, Some(height)), "the holder's node is wrong");
+        prop_assert_eq!(signs(height, now, Some(u64::MAX)), passes, "the other node is wrong");
+    }
+}
