@@ -86,6 +86,7 @@ fn full() -> Vec<Step> {
         step("chain-split-0.38", task("real-chain --split")).needing(GO),
         chain("chain-split-1.0", "1.0.1 --split"),
         step("chain-slow", task("real-chain --slow")).needing(&["go", "strace"]),
+        step("chain-polygon", task("real-chain --polygon --short")).needing(GO),
         chain("chain-horcrux", "0.38.25 --from-horcrux"),
         step("witness", Work::Alone("witness runs --runs 3 --jobs 1".to_owned()))
             .needing(GO)
