@@ -34,7 +34,8 @@ pub(crate) struct Guard {
     timing: Timing,
     pub(crate) files: ClusterFiles,
     pub(crate) nodes: Vec<Process>,
-    members: Vec<Member>,
+    pub(crate) cluster_id: String,
+    pub(crate) members: Vec<Member>,
 }
 
 /// Repeats `look` until it succeeds. Its error describes what is missing.
@@ -91,10 +92,11 @@ impl Guard {
     ) -> Outcome<Self> {
         let files = ClusterFiles::create(interlock, directory)?;
         let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
-        let configs = files.found(&members, |_| timing.section(PATIENT_NODE).to_owned() + settings)?.1;
+        let (cluster_id, configs) =
+            files.found(&members, |_| timing.section(PATIENT_NODE).to_owned() + settings)?;
         files.write_operator("tester", &members)?;
         let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
-        let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members, timing };
+        let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, cluster_id, members, timing };
         guard.insist("cluster raise-rules --newest")?;
         Ok(guard)
     }

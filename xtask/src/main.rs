@@ -4,6 +4,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool for developers prints")]
 
 mod attestation;
+mod avalanche;
 mod baker;
 mod bench;
 mod binaries;
@@ -16,6 +17,7 @@ mod fuzz;
 mod go;
 mod guard;
 mod helm;
+mod identity;
 mod misuse;
 mod mutants;
 mod mutation;
@@ -98,6 +100,8 @@ enum Task {
     /// Real Solana validators share an identity while the active host fails. Needs root. The first run builds Agave,
     /// which takes an hour or more
     Solana(solana::Options),
+    /// Two hosts with systemd share a real Avalanche validator, through each kind of failover. Needs root and Go
+    Avalanche,
     /// Real processes with random faults: all presets in turn, with increasing seeds, and the simulation. Keeps the
     /// reports of failures. Needs root or user namespaces, and /dev/net/tun
     Soak(soak::Options),
@@ -164,6 +168,7 @@ fn main() -> ExitCode {
         Task::Fleet(options) => fleet::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
+        Task::Avalanche => avalanche::run().and_then(whole),
         Task::Soak(options) => soak::run(&options),
         Task::Misuse => misuse::run(),
         Task::NoStd { bare } => no_std::run(bare),

@@ -11,11 +11,10 @@ use interlock_testkit::process::run_to_end;
 use rustix::process::{Pid, setpriority_process};
 
 use crate::Outcome;
+use crate::identity::HOSTS;
 
 pub(super) const BOOT: &str = "boot";
 pub(super) const RELAY: &str = "relay";
-/// They share the guarded identity.
-pub(super) const HOSTS: [&str; 2] = ["alpha", "beta"];
 pub(super) const STAKED: &str = "staked";
 const BOOT_STAKE: &str = "620000000000000";
 const OTHER_STAKES: [(&str, &str); 2] = [(RELAY, "300000000000000"), (STAKED, "80000000000000")];

@@ -1,4 +1,4 @@
-//! `cargo xtask solana`: real Agave validators share one identity with the shipped hooks, while the active host fails.
+//! `cargo xtask solana`: real Agave validators share one identity with the shipped hooks, through moves and faults.
 //!
 //! After each fault, the other host must vote, and the chain must count its votes. No slot may have votes of both
 //! hosts.
@@ -14,8 +14,9 @@ use interlock_testkit::lab::{Standing, standing};
 use interlock_testkit::program::{self, Profile};
 use rustix::process::{Signal, kill_process};
 
+use crate::identity::{HOSTS, Operator};
 use crate::{Outcome, workspace_root};
-use chain::{BOOT, HOSTS};
+use chain::BOOT;
 use world::World;
 
 /// With 1 s, a validator that starts again does not catch up on two processors.
@@ -64,10 +65,11 @@ fn try_faults(mut world: World, first: &str, options: &Options) -> Outcome<()> {
     println!("Agave {}, slots of {} ms", agave::VERSION, options.slot_ms);
     let [mut active, mut standby] = if first == HOSTS[0] { HOSTS } else { [HOSTS[1], HOSTS[0]] };
     wait_until_counted(&mut world, active, SystemTime::UNIX_EPOCH)?;
+    drill(&mut world, active, standby)?;
     for fault in FAULTS {
-        world.wait_for_health(standby)?;
+        wait_until_ready(&mut world, standby)?;
         let struck = SystemTime::now();
-        strike(&mut world, fault, active)?;
+        strike(&mut world, fault, active, standby)?;
         let first = wait_until_counted(&mut world, standby, struck)?;
         let last = world.votes(active).pop().ok_or("the active host never voted")?;
         let pause =
@@ -97,9 +99,22 @@ fn try_faults(mut world: World, first: &str, options: &Options) -> Outcome<()> {
     }
 }
 
-fn strike(world: &mut World, fault: Fault, host: &str) -> Outcome<()> {
+fn wait_until_ready(world: &mut World, standby: &str) -> Outcome<()> {
+    world.wait_for_health(standby)?;
+    world.wait(&format!("{standby} to be ready"), |world| world.require_ready(standby))
+}
+
+/// The standby may have the identity for less than a slot, so only the first host must vote afterwards.
+fn drill(world: &mut World, active: &str, standby: &str) -> Outcome<()> {
+    wait_until_ready(world, standby)?;
+    print!("{}", world.drill()?);
+    wait_until_counted(world, active, SystemTime::now())?;
+    Ok(())
+}
+
+fn strike(world: &mut World, fault: Fault, host: &str, standby: &str) -> Outcome<()> {
     match fault {
-        Fault::Planned => kill_process(world.agent(host)?, Signal::USR1)?,
+        Fault::Planned => print!("{}", world.fail_over_to(standby)?),
         Fault::ValidatorKilled => kill_process(world.validator_process(host)?, Signal::KILL)?,
         Fault::CutOff => world.lab.cut(host)?,
         Fault::MachineCrashed => {

@@ -8,22 +8,23 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use interlock_testkit::files::{Certificate, ClusterFiles, Member, guard_sections};
+use interlock_testkit::files::{ClusterFiles, Member};
 use interlock_testkit::http;
 use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use rustix::process::Pid;
 
-use super::chain::{BOOT, Chain, HEALTHY_WITHIN_SLOTS, HOSTS, RELAY, STAKED};
+use super::chain::{BOOT, Chain, HEALTHY_WITHIN_SLOTS, RELAY, STAKED};
 use super::votes::{self, Vote};
+use crate::identity::{HOSTS, Operator, agent_settings};
 use crate::{Outcome, workspace_root};
 
 const GUARDS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
 /// Where each validator answers, on its own host.
 const RPC: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8899);
-const KEY: &str = "solana-main";
-const TTL_MS: &str = "15000";
+/// As in the shipped `agent.toml`.
+const TTL_MS: u64 = 15_000;
 /// Four validators keep a small machine busy. That must not start an election.
 const TIMING: &str = "\n[timing]\nheartbeat_interval_ms = 200\nelection_timeout_min_ms = 2000\n\
     election_timeout_max_ms = 3000\n\n[failover]\nheartbeat_timeout_ms = 3000\nbackoff_ms = 0\n";
@@ -39,6 +40,14 @@ pub(super) struct World {
     pub(super) chain: Chain,
     files: ClusterFiles,
     identity: String,
+}
+
+impl Operator for World {
+    fn operate(&self, line: &str) -> Outcome<String> {
+        let mut command = Command::new(&self.files.program);
+        command.args(line.split(' ')).arg("--config").arg(self.files.operator_config());
+        Ok(self.lab.host(GUARDS[0])?.within(|| run_to_end(&mut command))??)
+    }
 }
 
 impl World {
@@ -85,37 +94,29 @@ impl World {
         for (host, config) in GUARDS.into_iter().zip(configs) {
             self.start_interlock(host, "node", &config)?;
         }
-        let add = format!(
-            "key add --name {KEY} --protocol generic --chain-id solana-test --public-key 01 --signer {} --signer {} \
-             --never-signed --lease-ttl {TTL_MS} --yes",
-            HOSTS[0], HOSTS[1]
-        );
         self.wait("the key", |world| {
-            world.operate("cluster raise-rules --newest").and_then(|_| world.operate(&add))
+            world.operate("cluster raise-rules --newest").and_then(|_| world.add_identity(TTL_MS))
         })?;
         Ok((cluster_id, members))
     }
 
     /// Takes the settings from the shipped `agent.toml`. Without systemd, the validator is a process of the agent.
     fn configure_agent(&self, host: &str, (cluster_id, guards): &(String, Vec<Member>)) -> Outcome<()> {
-        let shipped = workspace_root().join("deploy/agent/agave");
-        let example = fs::read_to_string(shipped.join("agent.toml"))?;
-        let (_, hooks) = example.split_once("[hooks]").ok_or("agent.toml has no [hooks]")?;
-        let hooks = hooks
-            .replace("/etc/interlock/agave/agave.conf", &self.path(host, "agave.conf").to_string_lossy());
-        let hooks = hooks.replace("/etc/interlock", &workspace_root().join("deploy/agent").to_string_lossy());
-        // Without optimization, a validator can be behind for minutes. That is none of the faults of this test.
-        let hooks = hooks.replace("unhealthy_after_ms = 30000", "unhealthy_after_ms = 600000");
-        let Certificate { ca, cert, key } = self.files.certificate("signer", host)?;
+        let deploy = workspace_root().join("deploy/agent");
+        let shipped = fs::read_to_string(deploy.join("agave/agent.toml"))?
+            .replace("/etc/interlock/agave/agave.conf", &self.path(host, "agave.conf").to_string_lossy())
+            .replace("/etc/interlock", &deploy.to_string_lossy())
+            // Without optimization, a validator can be behind for minutes. That is none of the faults of this test.
+            .replace("unhealthy_after_ms = 30000", "unhealthy_after_ms = 600000");
+        let mut settings = agent_settings(&shipped, &self.files, host, (cluster_id, guards))?;
+
         let (state, command) = (self.files.state_dir(host), self.validator(host)?);
         fs::create_dir_all(&state)?;
-        let text = format!(
-            "key = {KEY:?}\ncluster_id = {cluster_id:?}\nstate_dir = {state:?}\nmode = \"identity\"\n\n\
-             [tls]\nca = {ca:?}\ncert = {cert:?}\nkey = {key:?}\n{}\n[lease]\nttl_ms = {TTL_MS}\n\n\
-             [process]\ncommand = {command:?}\n\n[hooks]{hooks}",
-            guard_sections(guards)
+        settings.remove("unit");
+        settings.extend(
+            format!("state_dir = {state:?}\n[process]\ncommand = {command:?}").parse::<toml::Table>()?,
         );
-        self.files.write(self.path(host, "agent.toml"), &text)?;
+        self.files.write(self.path(host, "agent.toml"), &settings.to_string())?;
         Ok(())
     }
 
@@ -171,11 +172,6 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn agent(&self, host: &str) -> Outcome<Pid> {
-        let id = self.processes.get(host).ok_or("the agent does not run")?.id();
-        Ok(Pid::from_raw(id.try_into()?).ok_or("process 0")?)
-    }
-
     /// Hooks run the same program, but they name the ledger without `=`.
     pub(super) fn validator_process(&self, host: &str) -> Outcome<Pid> {
         let (program, ledger) = (self.chain.validator_program(), self.chain.ledger(host));
@@ -187,12 +183,6 @@ impl World {
     /// Kills the agent. Its watchdog and the kernel then kill the validator.
     pub(super) fn kill_agent(&mut self, host: &str) -> Outcome<()> {
         Ok(self.processes.remove(host).ok_or("the agent does not run")?.kill()?)
-    }
-
-    fn operate(&self, line: &str) -> Outcome<String> {
-        let mut command = Command::new(&self.files.program);
-        command.args(line.split(' ')).arg("--config").arg(self.files.operator_config());
-        Ok(self.lab.host(GUARDS[0])?.within(|| run_to_end(&mut command))??)
     }
 
     /// The votes of the staked identity on this host.

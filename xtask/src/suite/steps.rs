@@ -100,6 +100,7 @@ fn full() -> Vec<Step> {
         // This seed begins with two slow disks, a killed leader and maintenance.
         step("fleet", Work::Alone("fleet --minutes 11 --seed 3".to_owned())).needing(GO).within_minutes(90),
         step("ethereum", task("ethereum")).needing(GO),
+        step("avalanche", Work::Alone("avalanche".to_owned())).needing(GO),
         cuts("power-cuts", "--layers simulated,kills"),
         cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),
         cuts("power-cuts-xfs", "--layers xfs --file-system-cuts 40"),
