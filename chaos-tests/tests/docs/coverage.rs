@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use super::{guide, replace};
+
 /// The commands that no test runs, each with its reason.
 const LIST: &str = include_str!("not-run.md");
 
@@ -14,7 +16,7 @@ fn pages() -> Vec<(String, PathBuf)> {
         ("README.md".to_owned(), docs.join("../README.md")),
         ("deploy/README.md".to_owned(), docs.join("../deploy/README.md")),
     ];
-    for directory in ["", "operating", "operating/alerts"] {
+    for directory in ["", "guide", "operating", "operating/alerts"] {
         for entry in std::fs::read_dir(docs.join(directory)).unwrap() {
             let path = entry.unwrap().path();
             if path.extension().is_some_and(|extension| extension == "md") {
@@ -33,11 +35,14 @@ fn each_command_of_the_pages_is_run_or_listed() {
     for (name, path) in pages() {
         let text = std::fs::read_to_string(path).unwrap();
         not_run.extend(super::page::not_run(&text).into_iter().map(|verb| (name.clone(), verb)));
-        let is_walked = super::PAGES
-            .iter()
-            .chain([&super::FIRST, &super::three_machines::PAGE, &super::own_signer::PAGE])
-            .chain([&super::many_chains::PAGE, &super::teams::PAGE])
-            .any(|page| name.strip_prefix("docs/") == page.split('#').next());
+        let is_walked =
+            [guide::INSTALL, guide::ADD, guide::ALARMS, guide::FAIL_OVER, guide::UPGRADE, guide::REPORT]
+                .iter()
+                .chain(&guide::REFERENCE)
+                .chain(&[replace::HOST, replace::SIGNER, super::RESTORE, super::SURVIVOR])
+                .chain(&[super::three_machines::PAGE, super::own_signer::PAGE])
+                .chain(&[super::many_chains::PAGE])
+                .any(|page| name.strip_prefix("docs/") == page.split('#').next());
         assert_eq!(
             !super::page::blocks(&text).is_empty(),
             is_walked,

@@ -305,10 +305,10 @@ impl Shared {
         ]
     }
 
-    /// `ssh [root@]ADDRESS COMMAND...`: runs the command on that host, like its shell.
+    /// `ssh [USER@]ADDRESS COMMAND...`: runs the command on that host, like its shell.
     fn ssh(&self, question: &Path, words: &[String]) -> (bool, Vec<u8>) {
         let (address, command) = words.split_first().expect("ssh says where to");
-        let address = address.trim_start_matches("root@");
+        let address = address.rsplit('@').next().unwrap();
         let mut names = super::HOSTS.iter().map(|(name, _)| *name);
         let host = names.find(|name| self.host(name).address().to_string() == address).unwrap_or(address);
         let root = self.root(host);

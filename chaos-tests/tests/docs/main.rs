@@ -1,5 +1,5 @@
-//! Runs the commands in the pages for operators exactly as written, starting with the first page. There are five
-//! machines in a simulated network, two spare ones, and the operator's.
+//! Runs the commands in the pages for operators exactly as written. There are five
+//! machines in a simulated network, three spare ones, and the operator's.
 //!
 //! The commands are those of the page. Stand-ins (`standins.rs`) replace only what a test machine must not do: `ssh`,
 //! `scp`, `apt-get`, `systemctl`, and anything that needs root for them. Paths below `/etc` and `/var` are in a
@@ -9,6 +9,7 @@
 mod coverage;
 mod fleet;
 mod fleet_keys;
+mod guide;
 mod machines;
 mod many_chains;
 mod own_signer;
@@ -32,30 +33,15 @@ use interlock_testkit::wait::{Seen, wait_until};
 use machines::Machines;
 
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
-const FIRST: &str = "operating/install.md";
-/// The pages that are tested afterwards on the same cluster, in this order. The last ones end the cluster.
-const PAGES: [&str; 12] = [
-    "operating/keys.md",
-    "operating/audit.md",
-    "operating/certificates.md",
-    "operating/sizing.md",
-    "operating/reserve-ahead.md",
-    "operating/failover.md",
-    "operating/upgrading.md",
-    "operating/on-call.md",
-    "operating/replace-a-machine.md#Add or remove a signer",
-    replace::MEMBERS,
-    replace::GUARD_NODE,
-    SURVIVOR,
-];
-/// Sections of the page about restores.
-const SAVE: &str = "operating/backup-and-restore.md#Save";
-const RESTORE: &str = "operating/backup-and-restore.md#Restore";
+const SHARED_SIGNERS: &str = "operating/install.md#Signers that all chains share";
+/// Sections of the pages about restores.
+const SAVE: &str = "guide/restore.md#Save a backup";
+const REHEARSE: &str = "guide/restore.md#Rehearse";
+const RESTORE: &str = "guide/restore.md#Restore";
 const SURVIVOR: &str = "operating/backup-and-restore.md#Losing a majority";
-const REHEARSE: &str = "operating/backup-and-restore.md#Rehearse";
 const BY_HAND: &str = "operating/backup-and-restore.md#Without the script";
 /// The hosts with their names in the page and their regions. Their order determines the addresses in the page.
-const HOSTS: [(&str, &str); 8] = [
+const HOSTS: [(&str, &str); 9] = [
     ("guard-1", "fra"),
     ("guard-2", "ams"),
     ("guard-3", "par"),
@@ -64,6 +50,7 @@ const HOSTS: [(&str, &str); 8] = [
     ("you", "fra"),
     ("guard-4", "par"),
     ("delta", "ams"),
+    ("spare", "ams"),
 ];
 const DEADLINE: Duration = Duration::from_secs(60);
 /// A CometBFT node without its signer retries for minutes before it follows the chain.
@@ -76,7 +63,7 @@ const FAR_APART: &str = "--longest-rtt-ms 200";
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 #[test]
-fn the_installation_is_as_the_page_says() {
+fn shared_signers_change_and_survive_a_majority_by_the_pages() {
     in_lab(walk);
 }
 
@@ -98,24 +85,26 @@ fn walk(lab: Lab) {
     let machines = Machines::new(lab, interlock().to_owned());
     let key = validators::Key::write(&machines, "alpha");
     let validators = validators::start(&machines, &key);
-    let tests = install(&machines, FAR_APART);
-    // A drill needs a standby whose validator node sends requests.
-    wait_until_signers_are_asked(&machines);
-    for block in tests {
-        let ended = machines.run(&block.host, &block.text).judged(block.end);
-        judge(&machines, FIRST, &block, &ended);
+    let check = install(&machines, FAR_APART);
+    judge(&machines, SHARED_SIGNERS, &check, &machines.run_block(&check));
+
+    for block in page::blocks(&read(replace::ADD_SIGNER)) {
+        // A drill needs a standby whose validator node sends requests.
+        wait_until_signers_are_asked(&machines);
+        judge(&machines, replace::ADD_SIGNER, &block, &machines.run_block(&block));
     }
-    let killed = the_other_takes_over(&machines);
-    machines.restart(&killed, "interlock-signer");
-    wait_until_signers_are_asked(&machines);
-    read_on(&machines);
-    signs_again(&machines, key.public());
+    ["guard-2", "guard-3"].into_iter().for_each(|lost| machines.lose(lost));
+    follow(&machines, SURVIVOR);
+    signs_again(&machines, &["alpha", "beta"], key.public());
     drop(validators);
 }
 
-/// Checks that the key signs again after the last page, which ends with another cluster.
-fn signs_again(machines: &Machines, key: ValidatorKey) {
-    let signatures = || machines.signatures(&["alpha", "beta"], key);
+/// Checks a restored cluster: it has three voters, and the key signs again on one of these hosts.
+fn signs_again(machines: &Machines, hosts: &[&str], key: ValidatorKey) {
+    let members = machines.run("you", "interlock cluster members").output;
+    assert_eq!(members.matches(" voter ").count(), 3, "{members}");
+
+    let signatures = || machines.signatures(hosts, key);
     let before = signatures().iter().map(|entry| entry.signed.height).max().unwrap();
     wait_until("the key to sign a new height", DEADLINE, || match signatures().last() {
         Some(newest) if newest.signed.height > before => Seen::Done(()),
@@ -135,7 +124,6 @@ fn restore(lab: Lab) {
     let Some(mut chain) = real_chain::RealChain::start(&machines, directory.path()) else { return };
     install(&machines, FAR_APART);
     chain.start_guarded();
-    take_files(&machines);
     let signed = chain.wait_for_our_vote_above(&machines, chain.height(), DEADLINE);
     follow(&machines, SAVE);
 
@@ -156,30 +144,17 @@ fn restore(lab: Lab) {
     assert_eq!(members.matches("\"role\":\"voter\"").count(), 3, "{members}");
 }
 
-/// Runs the first page until the validator nodes start, with additional options for `interlock setup`. Returns the rest
-/// of the page, which tests the installation.
-fn install(machines: &Machines, options: &str) -> Vec<page::Block> {
-    let text = read(FIRST);
-    let mut blocks = page::blocks(&text);
-    assert!(blocks.len() >= 7, "the page has {} blocks of commands", blocks.len());
-    for (name, address) in page::addresses(&text, &["guard-1", "guard-2", "guard-3", "alpha", "beta"]) {
-        assert_eq!(machines.host(&name).address().to_string(), address, "{name}");
-    }
-    let is_test = |block: &page::Block| block.text.contains("--check");
-    let tests = blocks.split_off(blocks.iter().position(is_test).expect("the page has a check"));
+/// Installs guard nodes and two signers, with additional options for `interlock setup`. Returns the check that follows.
+fn install(machines: &Machines, options: &str) -> page::Block {
+    let mut blocks = page::blocks(&read(SHARED_SIGNERS));
+    let check = blocks.pop().expect("the page has a check");
     for block in blocks {
         let text = block.text.replace("interlock setup ", &format!("interlock setup {options} "));
         let ended = machines.run(&block.host, &text);
-        judge(machines, FIRST, &block, &ended);
+        judge(machines, SHARED_SIGNERS, &block, &ended);
     }
     validators::use_signers(machines, &["alpha", "beta"], "my-chain");
-    tests
-}
-
-/// The other pages expect the operator's files here.
-fn take_files(machines: &Machines) {
-    let copied = machines.run("you", "cp cluster/operator-ops/* .");
-    assert!(copied.success, "{}", copied.output);
+    check
 }
 
 /// The text of a page, or of the section `PAGE#HEADING`.
@@ -197,63 +172,12 @@ fn read(page: &str) -> String {
 /// Runs all commands of a page or a section.
 fn follow(machines: &Machines, page: &str) {
     let started = std::time::Instant::now();
-    for block in page::blocks(&read(page)) {
+    let blocks = page::blocks(&read(page));
+    assert!(!blocks.is_empty(), "nothing of {page} is run");
+    for block in blocks {
         judge(machines, page, &block, &machines.run_block(&block));
     }
     eprintln!("{page}: {:.1} s", started.elapsed().as_secs_f64());
-}
-
-/// Tests the other pages, one after the other.
-fn read_on(machines: &Machines) {
-    take_files(machines);
-    // A problem in one page does not affect the next one.
-    let mut wrong = Vec::new();
-    for page in PAGES {
-        let started = std::time::Instant::now();
-        // The event that makes the page necessary.
-        match page {
-            "operating/failover.md" => alpha_holds(machines),
-            replace::MEMBERS => machines.kill("guard-3"),
-            SURVIVOR => {
-                // The page is about one key, and no signer ever had these.
-                let retire = "for key in cosmos osmosis; do
-                    interlock key retire $key --reason 'only added' --config operator.toml; done";
-                let retired = machines.run("you", retire);
-                assert!(retired.success, "{}", retired.output);
-                ["guard-2", "guard-3", "guard-4"].into_iter().for_each(|lost| machines.lose(lost));
-            }
-            _ => {}
-        }
-        let blocks = page::blocks(&read(page));
-        assert!(!blocks.is_empty(), "nothing of {page} is run");
-        for block in blocks {
-            let both_are_needed =
-                block.text.contains("interlock failover") && !block.text.contains("--force");
-            if both_are_needed || block.text.contains("interlock drill") {
-                wait_until_signers_are_asked(machines);
-            }
-            let ended = machines.run_block(&block);
-            wrong.extend(fault(page, &block, &ended));
-        }
-        if page == replace::GUARD_NODE {
-            prometheus_reads(machines, "guard-4", 4);
-        }
-        eprintln!("{page}: {:.1} s", started.elapsed().as_secs_f64());
-    }
-    assert!(wrong.is_empty(), "{}\n{}\n{}", wrong.join("\n"), status(machines), machines.logs());
-    let members = machines.run("you", "interlock cluster members").output;
-    assert_eq!(members.matches(" voter ").count(), 3, "{members}");
-}
-
-/// Reads the metrics of a guard node as `prometheus.yml` says, with the certificate of a viewer.
-fn prometheus_reads(machines: &Machines, guard: &str, id: u64) {
-    let (server, address) = (format!("{id}.node.interlock"), machines.host(guard).address());
-    let issue = "interlock pki issue --dir cluster/authority --role viewer --name prometheus";
-    let identity = "--cacert ca.pem --cert viewer-prometheus.pem --key viewer-prometheus.key";
-    let read =
-        format!("curl -sS --fail {identity} --resolve {server}:7403:{address} https://{server}:7403/metrics");
-    let metrics = machines.run("you", &format!("{issue}; cd cluster/authority; {read}"));
-    assert!(metrics.success && metrics.output.contains("interlock_build_info"), "{}", metrics.output);
 }
 
 fn judge(machines: &Machines, page: &str, block: &page::Block, ended: &machines::Ended) {
@@ -266,6 +190,8 @@ fn judge(machines: &Machines, page: &str, block: &page::Block, ended: &machines:
 fn fault(page: &str, block: &page::Block, ended: &machines::Ended) -> Option<String> {
     let page::Block { line, host, text, output, end, .. } = block;
     let about = format!("{page}, line {line} on {host} ({end:?}, {:?}):\n{text}", ended.code);
+    // With `--nocapture`, this gives the outputs for the pages.
+    eprintln!("{host}$ {text}{}", ended.output);
     if !ended.success {
         return Some(format!("{about}\n{}", ended.output));
     }
@@ -277,18 +203,6 @@ fn holder(machines: &Machines) -> Option<String> {
     let show = "interlock key show val --output json --config cluster/operator-ops/operator.toml";
     let shown: serde_json::Value = serde_json::from_str(&machines.run("you", show).output).ok()?;
     Some(shown["holder"].as_str()?.split('/').next()?.to_owned())
-}
-
-/// The page about failovers expects that alpha holds the lease.
-fn alpha_holds(machines: &Machines) {
-    wait_until("alpha to hold the lease", DEADLINE, || {
-        if holder(machines).as_deref() == Some("alpha") {
-            return Seen::Done(());
-        }
-        let command = "interlock failover val --to alpha --reason before --config operator.toml";
-        Seen::Pending(machines.run("you", command).output)
-    })
-    .unwrap();
 }
 
 fn status(machines: &Machines) -> String {
@@ -307,16 +221,4 @@ fn wait_until_signers_are_asked(machines: &Machines) {
         Seen::Pending(status)
     })
     .unwrap();
-}
-
-/// "Then kill the signer that holds the lease, and see the other one take over." Returns the killed signer.
-fn the_other_takes_over(machines: &Machines) -> String {
-    let before = holder(machines).expect("somebody holds the lease");
-    machines.kill(&before);
-    wait_until("the other signer to hold the lease", DEADLINE, || match holder(machines) {
-        Some(now) if now != before => Seen::Done(()),
-        now => Seen::Pending(format!("{now:?}")),
-    })
-    .unwrap();
-    before
 }

@@ -1,4 +1,4 @@
-//! Follows the page about many chains, on the machines of the first page. Then it replaces a signer, and
+//! Follows the page about many chains, on signers that all chains share. Then it replaces a signer, and
 //! restores a backup that lacks the second chain.
 
 #[path = "own_hosts.rs"]
@@ -26,7 +26,7 @@ fn walk(lab: Lab) {
     super::install(&machines, super::FAR_APART);
     super::follow(&machines, super::SAVE);
     let _second = start_chain(&machines, ("osmosis", 8), &["alpha", "beta", "delta"], "127.0.0.1:26759");
-    let sections = ["Prepare once", "Add a chain", "Change signers and policies"];
+    let sections = ["A first keys file", "A chain on installed signers", "Change signers and policies"];
     for block in sections.iter().flat_map(|section| page::blocks(&super::read(&format!("{PAGE}#{section}"))))
     {
         if block.text.contains("--validator") {

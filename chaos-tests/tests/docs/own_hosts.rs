@@ -12,8 +12,8 @@ use super::{refuses, run, start_chain};
 use crate::machines::Machines;
 use crate::{page, validators};
 
-const ADD: &str = "operating/many-chains.md#Add a chain on its own hosts";
-const REMOVE: &str = "operating/many-chains.md#Remove a chain";
+const ADD: &str = "operating/many-chains.md#A split key";
+const REMOVE: &str = "guide/add-a-chain.md#Remove a chain";
 /// The hosts of juno1 and juno2, and the one that replaces the second.
 const JUNO: [&str; 3] = ["guard-4", "delta", "guard-3"];
 const OSMOSIS: [&str; 2] = ["guard-1", "guard-2"];
@@ -44,7 +44,9 @@ fn walk(lab: Lab) {
     add_second_pair(machines, &blocks);
     replace_and_renew(machines);
 
-    let blocks = page::blocks(&crate::read(REMOVE));
+    let remove =
+        crate::read(REMOVE).replace("remove val", "remove juno").replace("remove-val", "remove-juno");
+    let blocks = page::blocks(&remove);
     assert_eq!(page::commands(&blocks), 2);
     refuses(machines, &blocks[0].text, "--even-if-in-set");
     run(machines, "you", CHECK);

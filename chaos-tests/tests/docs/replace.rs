@@ -8,16 +8,17 @@ use super::machines::Machines;
 use super::page;
 
 pub(crate) const MACHINE: &str = "operating/replace-a-machine.md#A machine with a guard node and a signer";
-pub(crate) const GUARD_NODE: &str = "operating/replace-a-machine.md#A guard node";
+pub(crate) const GUARD_NODE: &str = "guide/replace.md#A guard node";
+pub(crate) const HOST: &str = "guide/replace.md#The host of a signer";
 pub(crate) const SIGNER: &str = "operating/replace-a-machine.md#A signer";
-pub(crate) const MEMBERS: &str = "operating/replace-a-machine.md#Add, remove or move a guard node";
-pub(crate) const RENEW: &str = "operating/certificates.md#Renew all certificates";
+pub(crate) const ADD_SIGNER: &str = "operating/replace-a-machine.md#Add or remove a signer";
+pub(crate) const RENEW: &str = "guide/upgrade.md#Renew the certificates";
 pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three machines";
 
 #[test]
 fn the_pages_for_repairs_stay_short() {
     for (section, count) in
-        [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 3), (super::RESTORE, 3), (super::SURVIVOR, 3)]
+        [(MACHINE, 5), (GUARD_NODE, 4), (SIGNER, 5), (RESTORE, 3), (super::RESTORE, 3), (super::SURVIVOR, 3)]
     {
         let text = super::read(section);
         assert_eq!(page::commands(&page::blocks(&text)), count, "{section}");
@@ -25,9 +26,9 @@ fn the_pages_for_repairs_stay_short() {
             assert!(!text.contains(word), "{section}: {word}");
         }
     }
-    // The first block is the text of the key in `keys.toml`.
-    let chain = page::blocks(&super::read("operating/many-chains.md#Add a chain"));
-    assert_eq!(page::commands(&chain[1..]), 3);
+    // The first block is the keys file, and the last one removes the chain.
+    let chain = page::blocks(&super::read(super::guide::ADD));
+    assert_eq!(page::commands(&chain[1..chain.len() - 1]), 4);
     for (section, count) in [(super::three_machines::PAGE, 6), (RENEW, 2)] {
         assert_eq!(page::commands(&page::blocks(&super::read(section))), count, "{section}");
     }

@@ -19,7 +19,7 @@ if [ -n "${FAIL_AT-}" ] && [ "$(count 4>> "$ROOT/calls")" = "$FAIL_AT" ]; then
 fi
 case "$*" in *"${FAIL_ON-no failure}"*) echo "Connection closed" >&2; exit 255;; esac
 question="$QUESTIONS/$$"
-case "$*" in *'cat >'* | *'tar -xf -'*) cat;; esac > "$question.input"
+case "$*" in *'cat >'* | *'tar -xf -'* | *' tee '*) cat;; esac > "$question.input"
 mkfifo "$question.status"
 exec 3<> "$question.status"
 { printf '%s\0' "$HOST" "${0##*/}" "$@"; } > "$question.new"
@@ -27,7 +27,7 @@ mv "$question.new" "$question.asked"
 read -r status <&3
 cat "$question.output"
 [ ! -e "$question.errors" ] || cat "$question.errors" >&2
-[ ! -s "$question.input" ] || move-paths "${1#root@}"
+[ ! -s "$question.input" ] || move-paths "${1#*@}"
 rm "$question".*
 exit "$status"
 "#;
@@ -37,14 +37,12 @@ const SSH: &str = r#"#!/bin/sh
 [ "$1" != -G ] || { echo "user $(cat "$ROOT/ssh-user" 2>/dev/null || echo root)"; exit; }
 while :; do case $1 in -T) shift;; -o) shift 2;; *) break;; esac; done
 printf 'ssh %s\n' "$*" >> "$ROOT/ssh-calls"
-[ -e "$ROOT/ssh-user" ] && wrong='root@*' || wrong='[0-9]*'
-case $1 in $wrong) echo "Permission denied" >&2; exit 255;; esac
+[ ! -e "$ROOT/ssh-user" ] || case $1 in root@*) echo "Permission denied" >&2; exit 255;; esac
 "#;
 
 /// The nodes of the toy chain always run.
-const SYSTEMCTL: &str =
-    "#!/bin/sh\ncase $* in *interlock-*) ;; *' junod') exit;; *) echo no such unit >&2; exit 1;; esac";
-const SUDO: &str = "#!/bin/sh\n[ \"$1\" = -nH ] || exit 2\nshift\nHOME=$ROOT exec \"$@\"\n";
+const SYSTEMCTL: &str = "#!/bin/sh\ncase $* in *interlock-*) ;; *' junod' | *' my-chain') exit;; *) echo no such unit >&2; exit 1;; esac";
+const SUDO: &str = "#!/bin/sh\ncase $1 in -n*) shift;; -u) shift 2;; esac\nHOME=$ROOT exec \"$@\"\n";
 
 /// Configurations in a host's directory contain the paths of that directory.
 const MOVE_PATHS: &str = r#"#!/bin/sh
@@ -52,18 +50,8 @@ find "$ROOTS/$1/etc" -name '*.toml*' -exec sed -i -e "s|\"/var/lib|\"$ROOTS/$1/v
     -e "s|\"$ROOTS/[0-9.]*/|\"$ROOTS/$1/|" {} + 2>/dev/null || true
 "#;
 
-/// `scp [-r] FILE... root@ADDRESS:PATH`, or one file in the other direction.
-const SCP: &str = r#"#!/bin/sh
-set -eu
-[ "$1" = -r ] && shift
-case "$1" in root@*) from=${1#root@}; exec cp "$ROOTS/${from%%:*}/${from#*:}" "$2";; esac
-while [ $# -gt 1 ]; do sources="${sources-} $1"; shift; done
-address=${1#root@}; path=${address#*:}; address=${address%%:*}
-case "$path" in /*) to="$ROOTS/$address$path";; *) to="$ROOTS/$address/$path";; esac
-case "$path" in */interlock) mkdir -p "$to";; *) mkdir -p "${to%/*}";; esac
-cp -r $sources "$to"
-move-paths "$address"
-"#;
+/// `scp FILE ADDRESS:`
+const SCP: &str = "#!/bin/sh\nexec cp \"$1\" \"$ROOTS/${2%:}/\"\n";
 
 /// `cargo xtask packages` tests the package. Here, its directories are enough.
 const APT_GET: &str = r#"#!/bin/sh
@@ -75,8 +63,8 @@ mkdir -p "$ROOT/etc/interlock" "$ROOT/var/lib/interlock"
 /// Copies the configurations of a host, without the directory above its paths.
 const RSYNC: &str = r#"#!/bin/sh
 set -eu
-[ "$1 $2 $3 $4 $5 $6 $7" = "-rm --include */ --include *.toml --exclude *" ]
-from=${8#root@}; root="$ROOTS/${from%%:*}"; to="$PWD/$9"
+[ "$1 $2 $3 $4 $5 $6 $7 $8 $9" = "-rm --include */ --include *.toml --exclude * --rsync-path sudo rsync" ]
+from=${10}; root="$ROOTS/${from%%:*}"; to="$PWD/${11}"
 cd "$root${from#*:}"
 for file in $(find . -name '*.toml'); do mkdir -p "$to/${file%/*}"; sed "s|$root||" "$file" > "$to/$file"; done
 "#;

@@ -99,7 +99,7 @@ fn walk(lab: Lab) {
 }
 
 fn add_chains(machines: &Machines) -> [validators::Validators; 2] {
-    super::follow(machines, "operating/many-chains.md#Prepare once");
+    super::follow(machines, "operating/many-chains.md#A first keys file");
     let public_key = |seed| {
         let file = validator_key_file(&SigningKey::from_bytes(&[seed; 32]));
         serde_json::from_str::<serde_json::Value>(&file).unwrap()["pub_key"]["value"].to_string()
@@ -113,7 +113,7 @@ fn add_chains(machines: &Machines) -> [validators::Validators; 2] {
             ("\"beta\"]", &format!("\"beta\", \"gamma\"]\n{split}")),
             (&public_key(8), &public_key(seed)),
         ]);
-        for block in page::blocks(&super::read("operating/many-chains.md#Add a chain")) {
+        for block in page::blocks(&super::read("operating/many-chains.md#A chain on installed signers")) {
             if block.text.contains("--check") {
                 validators::use_signers(machines, &HOSTS, name);
             }
@@ -179,6 +179,7 @@ fn save(machines: &Machines) {
         }
     }
     super::follow(machines, super::SAVE);
+    super::follow(machines, "operating/backup-and-restore.md#The settings of a signer");
 }
 
 /// The page shows the commands for one key.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-const FOLDERS: [&str; 4] = ["docs/operating", "docs/operating/alerts", "docs/errors", "docs/spec"];
+const FOLDERS: [&str; 5] =
+    ["docs/guide", "docs/operating", "docs/operating/alerts", "docs/errors", "docs/spec"];
 
 /// A slice with the path and the HTML of each page.
 pub(super) fn source(root: &Path) -> io::Result<String> {

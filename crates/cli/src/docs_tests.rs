@@ -1,6 +1,6 @@
 //! Checks that this program accepts every command that the documentation shows.
 //!
-//! Only the arguments are parsed. `chaos-tests/tests/docs` runs the commands of the first page that an operator reads.
+//! Only the arguments are parsed. `chaos-tests/tests/docs` runs the commands.
 
 use crate::args::Cli;
 use clap::Parser as _;
@@ -25,7 +25,9 @@ fn repository() -> PathBuf {
 fn pages() -> Vec<PathBuf> {
     let root = repository();
     let mut pages = vec![root.join("README.md"), root.join("SAFETY.md"), root.join("ARCHITECTURE.md")];
-    for directory in ["docs", "docs/operating", RUNBOOKS, "docs/errors", "deploy", "deploy/agent"] {
+    for directory in
+        ["docs", "docs/guide", "docs/operating", RUNBOOKS, "docs/errors", "deploy", "deploy/agent"]
+    {
         let entries = fs::read_dir(root.join(directory)).unwrap();
         pages.extend(
             entries

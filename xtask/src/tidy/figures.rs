@@ -15,13 +15,17 @@ struct Figure {
     column: usize,
 }
 
-const FIGURES: [Figure; 7] = [
+const FIGURES: [Figure; 11] = [
     Figure { words: "{s} s after a signer is killed", row: "`signer_killed`", column: 1 },
     Figure { words: "{s} s after it is cut off", row: "`signer_cut_off`", column: 1 },
     Figure { words: "continues after {s} s", row: "`leader_and_signer_killed`", column: 1 },
     Figure { words: "this takes {s} s", row: "`leader_and_signer_killed`", column: 5 },
     Figure { words: "vote takes {n} ms", row: "One vote", column: 1 },
     Figure { words: "{n} ms from each of them", row: "The same, 20 chains", column: 1 },
+    Figure { words: "a vote takes {n} ms, and", row: "The same, 20 chains", column: 2 },
+    Figure { words: "with Horcrux {n} ms", row: "The same, 20 chains", column: 3 },
+    Figure { words: "signer costs {n} s", row: "No signature after", column: 2 },
+    Figure { words: "with Horcrux {n} s", row: "No signature after", column: 3 },
     Figure { words: "a fault cost a key at most {n} blocks", row: "Most blocks that one fault", column: 1 },
 ];
 
@@ -43,7 +47,7 @@ impl Figure {
     fn measured(&self, measurements: &str) -> Option<String> {
         let mut rows = measurements.lines().filter_map(|line| line.strip_prefix("| "));
         let cell = rows.find(|row| row.starts_with(self.row))?.split('|').nth(self.column)?;
-        let number = cell.trim().trim_end_matches(" ms");
+        let number = cell.trim().trim_end_matches(" ms").trim_end_matches(" s");
         let seconds = number.parse::<f64>().ok()? / 1e3;
         Some(self.words.replace("{n}", number).replace("{s}", &format!("{seconds:.1}")))
     }

@@ -1,4 +1,4 @@
-//! Two teams follow their page with two real chains, on hosts without a root login. The chains count what each task
+//! Two teams follow `steps.md` with two real chains, on hosts without a root login. The chains count what each task
 //! costs.
 
 mod ansible;
@@ -11,7 +11,7 @@ use super::page::{self, End};
 use chain::{Chain, wait};
 use site::{OFFICE, Site};
 
-pub(crate) const PAGE: &str = "operating/teams.md";
+const PAGE: &str = "../chaos-tests/tests/docs/teams/steps.md";
 const TEAMS: [&str; 2] = ["osmosis", "juno"];
 const SIGNERS: [&str; 5] = ["osmosis-a", "osmosis-b", "osmosis-c", "juno-a", "juno-b"];
 /// The most blocks that a validator may miss when its key moves to Interlock.

@@ -108,6 +108,6 @@ mod tests {
         }
         assert!(page.contains(&format!("{SIGNER_KB_PER_S} kB/s, and {GUARD_NODE_MB_PER_SIGNER} MB")));
         assert!(page.contains(&format!("| {WITNESS_KB_PER_BLOCK} kB/s |")));
-        assert!(page.contains(&format!("| {} MB | 100 MB |", 80.0 * WITNESS_MB_PER_CHAIN)));
+        assert!(page.contains(&format!("| {} MB |\n| Three guard nodes", 80.0 * WITNESS_MB_PER_CHAIN)));
     }
 }

@@ -260,9 +260,7 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
              sh {directory}/{} --validator HOST:HOME --service UNIT --comet-rpc http://OTHER_NODE:26657",
             key.file_name()
         ),
-        None if signers.is_empty() => {
-            "Add each chain with its hosts: docs/operating/many-chains.md".to_owned()
-        }
+        None if signers.is_empty() => "Add each chain with its hosts: docs/guide/add-a-chain.md".to_owned(),
         None if args.from.is_empty() => {
             "Add the keys and start the signers: docs/operating/keys.md".to_owned()
         }

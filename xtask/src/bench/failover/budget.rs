@@ -1,4 +1,4 @@
-//! The time budget of each fault in milliseconds, as explained in `docs/measurements.md`.
+//! The time budget of each fault in milliseconds. `docs/measurements.md` says where the time goes.
 
 use super::chain::HEIGHT_MS;
 use super::fault::Fault;
