@@ -21,6 +21,7 @@ jobs:
           - --only long-tests,packages,helm,watching
           - --only upgrade,chain-upgrade,chain-split-0.38,chain-split-1.0,chain-polygon
           - --only chain,chain-0.37,chain-0.39,chain-0.40,chain-1.0,chain-horcrux
+          - --only chain-0.38,chain-sdk
           - --only witness,chain-life,fleet,ethereum
           - --only power-cuts,power-cuts-ext4,power-cuts-xfs,bench-gate,avalanche
           - --only planted-bugs

@@ -18,6 +18,9 @@ const FIRST_NEW_SEED: u64 = 1_001;
 const SIMULATION_SEEDS_PER_DAY: u64 = 100;
 const KEY_SEEDS_PER_DAY: u64 = 10;
 
+/// The steps of a real chain that pass although a busy machine loses votes.
+const BUSY_MACHINE: &str = "proposals,holder-killed,restart,leader-killed,holder-cut-off,both-killed,copy";
+
 const GO: &[&str] = &["go"];
 
 #[derive(Debug, PartialEq)]
@@ -57,7 +60,7 @@ pub(super) fn all(day: u64) -> Vec<Step> {
         ci("no-std", task("no-std")),
         ci("misuse", task("misuse")),
         // Without Go, this step fails: CI must not pass without a real chain.
-        ci("chain", task("real-chain")),
+        ci("chain", task(&format!("real-chain --only {BUSY_MACHINE}"))),
         ci("planted-rules", background("mutation --layer core --no-neutral --jobs 2")),
     ];
     steps.extend(full());
@@ -79,6 +82,8 @@ fn full() -> Vec<Step> {
         step("watching", task("watch-test")),
         step("upgrade", task("upgrade")).within_minutes(120),
         step("chain-upgrade", task(&format!("real-chain --upgrade-from {NEWEST_RELEASE}"))).needing(GO),
+        step("chain-0.38", task("real-chain")).needing(GO),
+        step("chain-sdk", task("real-chain --sdk")).needing(GO),
         chain("chain-0.37", "0.37.18 --short"),
         chain("chain-0.39", "0.39.4 --short"),
         chain("chain-0.40", "0.40.0 --short"),
