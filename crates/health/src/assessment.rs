@@ -7,7 +7,7 @@ use crate::kind::{Kind, Source};
 use crate::problem::{Problem, Severity, Subject};
 use crate::sight::{Sight, describe};
 use interlock_core::{KeyId, KeyName, KeyRecord, KeyState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -91,6 +91,8 @@ pub struct Assessment {
     tallies: BTreeMap<(Kind, Severity), Tally>,
     /// A signer has each problem once, with the first key and the number of further ones.
     of_signers: BTreeMap<(Subject, Kind), (Problem, KeyName, usize)>,
+    /// Those of them that also affect a key without an outage.
+    of_working_keys: BTreeSet<(Subject, Kind)>,
     /// For the keys that are listed, or have something open: what was seen, and their context.
     sights: BTreeMap<KeyId, (Sight, String)>,
     total: usize,
@@ -123,6 +125,14 @@ impl Assessment {
             }
         }
         link_key(&mut health.problems, &health.of_signers);
+
+        let has_incident =
+            self.open.members.get(&facts.key).is_some_and(|it| it.severity == Severity::Critical);
+        let is_failing =
+            health.problems.iter().any(|it| it.severity == Severity::Critical && !it.is_expected);
+        if !has_incident && !is_failing {
+            self.of_working_keys.extend(health.of_signers.iter().map(|it| (it.subject.clone(), it.kind)));
+        }
 
         let listed_before = self.of_keys.len();
         for problem in health.problems.into_iter().chain(health.advice) {
@@ -180,6 +190,12 @@ impl Assessment {
 
     fn certain(&self, kind: Kind) -> impl Iterator<Item = &Tally> {
         self.tallies.range((kind, Severity::Critical)..=(kind, Severity::Warning)).map(|(_, tally)| tally)
+    }
+
+    /// Whether a signer has this problem only with keys that have an outage, or are still in its incident.
+    pub(crate) fn is_beside_outage(&self, signer: &Subject, kind: Kind) -> bool {
+        let id = (signer.clone(), kind);
+        self.of_signers.contains_key(&id) && !self.of_working_keys.contains(&id)
     }
 
     /// Whether this look began with `open`. Otherwise it has not looked at all its keys.

@@ -190,11 +190,13 @@ fn mean_block_ms(runs: &[Run]) -> Option<u64> {
     ms.checked_div(steps).filter(|ms| *ms > 0)
 }
 
-fn length(range: &Range<u64>) -> u64 {
+/// 0 if it ends before it starts.
+pub fn length(range: &Range<u64>) -> u64 {
     range.end.saturating_sub(range.start)
 }
 
-fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
+/// Without a common part, the result is empty, and can end before it starts.
+pub fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
     one.start.max(other.start)..one.end.min(other.end)
 }
 

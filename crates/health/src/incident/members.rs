@@ -1,7 +1,8 @@
 //! Puts each subject with an alarm into one incident, and takes it out after it was seen healthy.
 //!
 //! A subject stays in its incident, whatever its problems become. It pages again only if it gets worse: from a warning
-//! to critical, or to a possible double sign. So does a second outage, while the first still counts for the jail.
+//! to critical, or to a possible double sign. So does a second outage, while the first still counts for the jail,
+//! and a validator that leaves the set after a recovery.
 
 use super::{Alarm, AlarmId, Look, Member, Open};
 use crate::{Kind, Severity, Subject};
@@ -13,6 +14,8 @@ use std::time::{Duration, Instant};
 pub const QUIET: Duration = Duration::from_mins(1);
 /// Subjects that fail within this time of each other share a page. A later one must not hide behind an acknowledgment.
 const TOGETHER: Duration = Duration::from_mins(1);
+/// After this time without a loss, leaving the set is no longer the effect of the outage before.
+const RECOVERY_MIN: Duration = Duration::from_secs(10);
 /// If more incidents of one kind begin together, they are one.
 const SEPARATE_MAX: usize = 4;
 
@@ -24,17 +27,28 @@ pub(super) fn release(open: &mut Open, look: &Look<'_>, elapsed: Duration) {
 
     let mut troubled: BTreeMap<KeyId, Vec<&Alarm>> = BTreeMap::new();
     let mut failing = BTreeSet::new();
+    let mut outside = BTreeSet::new();
     for (&(id, kind), alarm) in open.alarms.iter().chain(present.iter().map(|(id, alarm)| (id, alarm))) {
         if open.members.get(&id).is_some_and(|member| keeps(member, kind, alarm)) {
             troubled.entry(id).or_default().push(alarm);
             if kind != Kind::JailNear {
                 failing.insert(id);
             }
+            if matches!(kind, Kind::Jailed | Kind::NotInSet) {
+                outside.insert(id);
+            }
         }
     }
 
     open.members.retain(|id, member| {
         let Some(sight) = look.keys.sight(&member.subject) else { return false };
+        // Only the first time is news: a validator with the smallest stake can leave the set again and again.
+        if outside.contains(id) && !member.has_left_set {
+            member.has_left_set = true;
+            if member.recovered_for >= RECOVERY_MIN {
+                member.recovered_for = QUIET;
+            }
+        }
         if !failing.contains(id) && !sight.is_recovering {
             member.recovered_for += elapsed;
         } else if member.recovered_for < QUIET {
@@ -65,6 +79,7 @@ fn keeps(member: &Member, kind: Kind, alarm: &Alarm) -> bool {
 
 /// Adds the subjects that are in no incident, or have become worse.
 pub(super) fn admit(open: &mut Open, due: &BTreeSet<AlarmId>, look: &Look<'_>) {
+    let due = &without_side_issues(open, due, look);
     let subjects: BTreeSet<KeyId> = due.iter().map(|(subject, _)| *subject).collect();
     let mut newcomers: Vec<Member> =
         subjects.into_iter().filter_map(|it| newcomer(open, it, due, look)).collect();
@@ -75,6 +90,20 @@ pub(super) fn admit(open: &mut Open, due: &BTreeSet<AlarmId>, look: &Look<'_>) {
     for member in newcomers {
         join(open, member, look.now);
     }
+}
+
+/// The warning of a standby waits while each of its keys has an outage. The message of that outage names the standby.
+fn without_side_issues(open: &Open, due: &BTreeSet<AlarmId>, look: &Look<'_>) -> BTreeSet<AlarmId> {
+    let outages = open.alarms.values().filter(|alarm| alarm.severity == Severity::Critical);
+    let causes: BTreeSet<AlarmId> = outages.filter_map(|alarm| alarm.cause).collect();
+    let waits = |id: &AlarmId| {
+        let Some(alarm) = open.alarms.get(id) else { return false };
+        let stands_alone = alarm.cause.is_none() && !causes.contains(id);
+        alarm.severity == Severity::Warning
+            && stands_alone
+            && look.keys.is_beside_outage(&alarm.subject, id.1)
+    };
+    due.iter().copied().filter(|id| !waits(id)).collect()
 }
 
 /// The smallest is the worst.
@@ -120,6 +149,7 @@ fn newcomer(open: &Open, id: KeyId, due: &BTreeSet<AlarmId>, look: &Look<'_>) ->
         joined_at: Some(look.now),
         healthy_for: Duration::ZERO,
         recovered_for: Duration::ZERO,
+        has_left_set: false,
     })
 }
 
@@ -159,7 +189,8 @@ fn join(open: &mut Open, mut member: Member, now: Instant) {
             member.kind = kind;
             // A key that was only counted gets its name when another key recovers. That is no news.
             let covers = |it: &Member| is_recent(it, now) || matches!(it.subject, Subject::MoreKeys(_));
-            let is_together = peers.iter().any(|it| it.severity == member.severity && covers(it));
+            let mut others = peers.iter().filter(|it| it.subject != member.subject);
+            let is_together = others.any(|it| it.severity == member.severity && covers(it));
             if is_together || member.severity != Severity::Critical {
                 member.paged_at_ms = paged_at_ms;
             }

@@ -97,7 +97,7 @@ pub struct Member {
     /// Members with the same value share one page. A greater value pages again.
     pub(super) paged_at_ms: u64,
     /// Why it joined.
-    pub(super) text: String,
+    pub text: String,
     /// See [`Problem::keys`].
     pub(super) keys: Vec<KeyName>,
     /// `None`: under an earlier leader.
@@ -105,6 +105,8 @@ pub struct Member {
     pub(super) healthy_for: Duration,
     /// For how long only the count of earlier missed blocks has kept it. After the quiet time, that outage is over.
     pub(super) recovered_for: Duration,
+    /// Since it joined, under this leader.
+    pub(super) has_left_set: bool,
 }
 
 impl Member {
@@ -126,7 +128,8 @@ impl Member {
         }
     }
 
-    fn from_record(record: &AlarmRecord) -> Option<Self> {
+    /// `None`: it is an alarm.
+    pub fn from_record(record: &AlarmRecord) -> Option<Self> {
         let owner = record.id.1.strip_prefix("incident ")?.splitn(4, ' ').nth(3)?;
         let (owner_id, kind) = parsed(record.cause.as_ref()?)?;
         Some(Self {
@@ -140,6 +143,7 @@ impl Member {
             joined_at: None,
             healthy_for: Duration::ZERO,
             recovered_for: Duration::ZERO,
+            has_left_set: false,
         })
     }
 }

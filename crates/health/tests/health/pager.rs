@@ -39,6 +39,10 @@ struct Truth {
     at_risk_at: Option<u32>,
     lost_at: Option<u32>,
     outages: usize,
+    /// It was seen without a loss since its incident began, or since it last left the set.
+    was_well: bool,
+    /// It leaves the set now, after such a time.
+    leaves_after_recovery: bool,
 }
 
 impl Truth {
@@ -53,6 +57,11 @@ impl Truth {
         self.seen_for = if is_down || loses && is_known { self.seen_for + 1 } else { 0 };
         // A signer that returns without its witness hides whether votes arrive.
         self.lost_at = (self.seen_for > 0 && !is_down).then_some(look);
+
+        let is_outside = faults.iter().any(|it| matches!(*it, Outside(hit, _) if hit == number));
+        let is_seen_outside = is_outside && !is_blind && !is_down;
+        self.leaves_after_recovery = is_seen_outside && self.was_well;
+        self.was_well = !is_seen_outside && (self.was_well || self.seen_for == 0);
 
         // Without a witness, a pause looks like a validator node without peers.
         if is_down || is_hit || validator.has_missed_lately() || pauses && is_blind {
@@ -95,7 +104,11 @@ proptest! {
                 let member = members.get(&key).filter(|it| it.severity == Severity::Critical);
                 let incident = member.map(|it| name(&it.owner, it.kind));
                 match (&incident, covered_at[number]) {
-                    (Some(_), None) => truth.outages += 1,
+                    (Some(_), None) => {
+                        truth.outages += 1;
+                        truth.was_well = false;
+                    }
+                    (Some(_), Some(_)) if truth.leaves_after_recovery => truth.outages += 1,
                     (None, Some(lost_at)) => prop_assert!(look > lost_at + OUTAGES_APART, "{look}: an early end"),
                     _ => {}
                 }
@@ -141,6 +154,50 @@ fn an_outage_that_flaps_goes_blind_and_leads_to_jail_is_one_page_and_one_end() {
         fleet.pager.open.is_empty()
             && fleet.pager.messages.iter().any(|(_, it)| it.text.starts_with("jailed"))
     );
+}
+
+/// The person has ended the outage, and has gone back to sleep.
+#[test]
+fn leaving_the_set_after_a_recovery_pages_again_but_not_each_time() {
+    let outages: [&[Fault]; 2] = [&[SignerDown(0), SignerDown(1)], &[VotesLost(0, 6)]];
+    for (outage, standing) in outages.iter().flat_map(|it| [(it, Standing::Jailed), (it, Standing::NotInSet)])
+    {
+        for well_seconds in [30, 60] {
+            let mut fleet = Fleet::new(1, 1, CRITICAL);
+            assert_eq!(fleet.run(24, outage).len(), 1);
+            for (seconds, pages) in [(well_seconds, 1), (30, 0)] {
+                fleet.run(seconds, &[]);
+                assert_eq!(fleet.pager.open.len(), 1, "the incident is still open");
+                let found = fleet.run(20, &[Outside(0, standing)]).len();
+                assert_eq!(
+                    (found, fleet.pager.open.len()),
+                    (pages, 1),
+                    "{outage:?} {standing:?} {well_seconds}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn the_warning_of_a_standby_waits_for_the_end_of_the_outage() {
+    for keys in [1, LISTED_MAX + 9] {
+        let mut fleet = Fleet::new(keys, 1, ALL);
+        assert_eq!(fleet.run(40, &[SignerDown(0), SignerDown(1)]), ["signer s0/signer_disconnected"]);
+        assert_eq!(fleet.run(90, &[]), NONE);
+        assert!(fleet.pager.open.is_empty());
+    }
+
+    let mut fleet = Fleet::new(1, 1, ALL);
+    fleet.run(40, &[SignerDown(0), SignerDown(1)]);
+    assert_eq!(fleet.run(40, &[SignerDown(1)]), NONE);
+    fleet.run(80, &[SignerDown(1)]);
+    assert_eq!(fleet.pager.open.keys().collect::<Vec<_>>(), ["signer s1/signer_disconnected"]);
+
+    // Another key of that standby still signs.
+    let mut fleet = Fleet::new(2, 1, ALL);
+    let pages = fleet.run(40, &[Outside(0, Standing::Jailed), SignerDown(1)]);
+    assert_eq!(pages, ["key k0/jailed", "signer s1/signer_disconnected"]);
 }
 
 #[test]
