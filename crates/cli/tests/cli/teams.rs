@@ -6,7 +6,7 @@ use crate::support::Scratch;
 use interlock_testkit::wait::until;
 use serde_json::{Value, json};
 
-const JUNO: &str = "[[key]]\nname = 'juno-1'\nchain_id = 'juno'\nsigners = ['alpha']\n\
+const JUNO: &str = "[[key]]\nname = 'juno-1'\nchain_id = 'juno'\nsigners = ['juno-a']\n\
                     public_key = 'jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA='\n";
 const OSMO: &str =
     "--name osmo-1 --chain-id osmo --signer osmo-a --public-key 11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=";
@@ -48,6 +48,7 @@ fn a_team_sees_and_changes_only_its_keys() {
         "key retire osmo-1 --reason test",
         "failover osmo-1 --reason test",
         "key signers juno-1 --add osmo-a --reason test",
+        "key signers juno-1 --add osmo-new --reason test",
         "cluster raise-rules",
         "backup save --out team.backup",
         "audit verify",

@@ -16,6 +16,7 @@ const at = (id) => document.getElementById(id);
 export function showOverview(seen) {
   showVerdict(seen);
   showWhere(seen);
+  showAnnouncements(seen);
   showMoves(seen);
   showMembers(seen);
   showSigners(seen);
@@ -69,6 +70,16 @@ function showWhere({ node, cluster }) {
   const role = node.leads ? "leader" : cluster.leader === null ? "no leader known" : `leader is node ${cluster.leader}`;
   const region = node.region ? ` in ${node.region}` : "";
   at("where").textContent = `node ${node.id}${region}, ${role}; cluster ${cluster.id.slice(0, 8)}, term ${cluster.term}`;
+}
+
+function showAnnouncements({ announcements }) {
+  const columns = [
+    ["Work on", (work) => work.about, ""],
+    ["Reason", (work) => work.reason, ""],
+    ["At height", (work) => (work.height === null ? "any" : plain(work.height)), "number"],
+    ["Until", (work) => (work.until_ms === null ? "waits for its height" : clock(work.until_ms)), "small"],
+  ];
+  fill(at("announcements"), table(columns, announcements, "none"));
 }
 
 function showMoves({ moves, node }) {

@@ -8,10 +8,10 @@ use crate::failover::alarm_age;
 use crate::health::Health;
 use crate::health::alarms::merge;
 use crate::membership::behind;
-use crate::service::{Shared, Team};
+use crate::service::{Shared, Team, announcements_to_wire};
 use crate::wall_clock::unix_ms;
 use interlock_health::{Problem, Severity, Subject, Viewpoint};
-use interlock_proto::{Identity, millis};
+use interlock_proto::{Identity, millis, v1};
 use interlock_store::GuardNode;
 use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
@@ -51,6 +51,7 @@ pub(crate) async fn overview(
     let (advice, more_advice) = concerns(&advice);
     let (concerns, more_concerns) = concerns(&problems);
     let (signers, more_signers) = signers(shared, &problems, team.as_ref());
+    let announcements = announcements(shared, team.as_ref());
     let members = members(status_page, shared, &health, &problems);
 
     let history = status_page.history.lock();
@@ -72,6 +73,7 @@ pub(crate) async fn overview(
         "keys": { "total": scan.total, "states": scan.states, "idle": idle },
         "alarms": alarms,
         "more_alarms": more_alarms,
+        "announcements": announcements,
         "moves": Vec::from_iter(moves.take(MOVES_LISTED)),
         "changes": Vec::from_iter(changes.take(CHANGES_LISTED)),
         "refusals": Vec::from_iter(refusals),
@@ -160,6 +162,13 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health, problems:
         })
     };
     membership.nodes().map(member).collect()
+}
+
+fn announcements(shared: &Shared, team: Option<&Team>) -> Vec<Value> {
+    let mut all = shared.state.read(|applied| announcements_to_wire(applied.state.book()));
+    all.retain(|announcement| team.is_none_or(|team| team.sees_announcement(announcement)));
+    let listed = |it: v1::Announcement| json!({ "about": it.about, "reason": it.reason, "height": it.height, "until_ms": it.until_ms });
+    all.into_iter().map(listed).collect()
 }
 
 /// A node without a leader does not know the alarms.

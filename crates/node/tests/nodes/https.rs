@@ -109,6 +109,11 @@ async fn a_team_reads_only_its_keys_on_the_page_and_no_metrics() {
         assert!(body.contains("juno-1") && body.contains("\"total\":1") && !body.contains("osmo"), "{body}");
     }
     assert_eq!(said(&asked.curl("/metrics", Some(&team)).await).0, 403);
+
+    let (_, overview) = said(&asked.curl("/page/overview", Some(&full)).await);
+    let announced = &serde_json::from_str::<serde_json::Value>(&overview).unwrap()["announcements"];
+    assert_eq!([&announced[0]["about"], &announced[1]["about"]], ["key osmo-1", "signer osmo-b"]);
+    assert!(announced[0]["until_ms"].is_u64() && announced[0]["reason"] == "test", "{announced}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -36,7 +36,13 @@ pub(crate) async fn add_keys(cluster: &Cluster, max_jump_heights: Option<u64>) -
 
 /// Requests one attestation for all keys, in one item. Returns for each key "+" (approved), "=" (approved again) or the
 /// rule.
-async fn attest(cluster: &Cluster, signer: &str, keys: &[Vec<u8>], target_epoch: u64, root: u8) -> String {
+pub(crate) async fn attest(
+    cluster: &Cluster,
+    signer: &str,
+    keys: &[Vec<u8>],
+    target_epoch: u64,
+    root: u8,
+) -> String {
     let signing_root = Digest([root; 32]);
     let intent = EthereumIntent::Attestation { source_epoch: 3, target_epoch, signing_root };
     let item = v1::ApproveItem {

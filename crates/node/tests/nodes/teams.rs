@@ -1,8 +1,11 @@
 //! Certificates that are limited to keys: each gRPC method, with a key of the team and with one of another team.
 
 use crate::matrix::{address_of, call, matrix};
+use crate::shared::{attest, ethereum_key};
 use crate::support::signer::{Signer, add_key_of, add_key_request};
 use crate::support::{Cluster, DEADLINE, eventually, free_address};
+use crate::witness::report_epoch;
+use interlock_core::events::{self, Fact, KeyPrefix, TrailView};
 use interlock_health::LISTED_MAX;
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::v1::operator_client::OperatorClient;
@@ -41,7 +44,8 @@ pub(crate) struct Teams {
 }
 
 pub(crate) fn juno(role: Role) -> Identity {
-    Identity::new("team", role).unwrap().limited_to(vec!["juno-*".parse().unwrap()]).unwrap()
+    let keys = ["juno-*", "atom"].map(|pattern| pattern.parse().unwrap());
+    Identity::new("team", role).unwrap().limited_to(keys.into()).unwrap()
 }
 
 fn new_key(name: &str, byte: u8, signers: &[&str]) -> v1::AddKeyRequest {
@@ -272,7 +276,10 @@ async fn a_team_takes_no_signer_and_no_public_key_of_another_team() {
         ("juno-a", true, true, true),
         ("third", false, false, true),
         ("osmo-b", false, false, false),
-        ("new", false, true, true),
+        ("juno-new", false, true, true),
+        ("atom-new", false, true, true),
+        ("atomic", false, false, false),
+        ("osmo-new", false, false, false),
     ] {
         assert_eq!(about_signer(team.clone(), Some(signer), false).await, [may_stop; 2], "{signer}");
         assert_eq!(about_signer(team.clone(), Some(signer), true).await, [may_undo; 2], "{signer}");
@@ -312,4 +319,43 @@ async fn an_open_stream_shows_a_later_key_of_the_team_only() {
 
     let mut later = events.map(|event| event.unwrap().key_name).filter(|name| name != "juno-1");
     assert_eq!(tokio::time::timeout(DEADLINE, later.next()).await.unwrap().unwrap(), "juno-3");
+}
+
+/// The sums that still grow: the keys with a sheet, and the number of races that are only counted.
+async fn sums(channel: Channel) -> (Vec<KeyPrefix>, u64) {
+    let answer = OperatorClient::new(channel).event_trail(v1::EventTrailRequest { page: None }).await;
+    let view: TrailView = events::from_bytes(&answer.unwrap().into_inner().encoded.unwrap()).unwrap();
+    let (mut keys, mut races) = (Vec::new(), 0);
+    for event in view.pending {
+        match event.fact {
+            Fact::Epochs(_, sheets) => keys.extend(sheets.iter().map(|sheet| sheet.key)),
+            Fact::Repeats { count, are_races: true, .. } => races += count,
+            _ => {}
+        }
+    }
+    (keys, races)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn races_have_their_own_count_and_a_team_sees_neither_that_nor_the_duties_of_other_keys() {
+    let teams = Teams::start().await;
+    let mut keys = Vec::new();
+    for (number, name) in [(1, "juno-eth"), (2, "osmo-eth")] {
+        let add = v1::AddKeyRequest { name: name.into(), shared: true, ..ethereum_key(number) };
+        keys.push(add_key_of(&teams.cluster, add).await);
+    }
+    assert_eq!(attest(&teams.cluster, "alpha", &keys, 4, 1).await, "++");
+
+    // The end of an hour closes the sums, so a round may have to be repeated.
+    let mut epochs = 4..;
+    let seen = eventually("a sheet of each key, and counted races", async || {
+        report_epoch(&teams.cluster, &keys, epochs.next()?).await.unwrap();
+        for _ in 0..6 {
+            assert_eq!(attest(&teams.cluster, "beta", &keys, 4, 2).await, "11 11 ");
+        }
+        let seen = sums(teams.team(Role::Viewer)).await;
+        let (sheets, races) = sums(teams.full()).await;
+        (sheets.len() == 2 && races > 0).then_some(seen)
+    });
+    assert_eq!(seen.await, (vec![interlock_proto::key_id(&keys[0]).unwrap().into()], 0));
 }

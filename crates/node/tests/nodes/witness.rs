@@ -1,6 +1,7 @@
 //! What real nodes do with the reports of witnesses. `core` tests the judgement itself.
 
-use crate::support::signer::{Signer, add_key, approved, committed, prevote};
+use crate::shared::ethereum_key;
+use crate::support::signer::{Signer, add_key, add_key_of, approved, committed, prevote};
 use crate::support::{Cluster, eventually};
 use interlock_core::Intent;
 use interlock_core::cometbft::Content;
@@ -212,4 +213,33 @@ async fn only_an_answer_of_the_chain_ends_a_jail() {
     shown_after(v1::Standing::Jailed, false).await;
     assert_eq!(shown_after(v1::Standing::NotInSet, true).await.as_deref(), Some("jailed"));
     assert_eq!(shown_after(v1::Standing::NotInSet, false).await.as_deref(), Some("not_in_set"));
+}
+
+/// Signer alpha tells the only node that the keys have attested in an epoch of mainnet.
+pub(crate) async fn report_epoch(cluster: &Cluster, keys: &[Vec<u8>], epoch: u64) -> Result<(), Code> {
+    let made = |key: &Vec<u8>| v1::ValidatorDuties {
+        key_id: key.clone(),
+        attestation: v1::AttestationOutcome::Made.into(),
+        ..Default::default()
+    };
+    let report = v1::EpochReport {
+        epoch,
+        genesis_seconds: 1_606_824_023,
+        epoch_ms: 384_000,
+        slots_per_epoch: 32,
+        has_proposals: true,
+        validators: keys.iter().map(made).collect(),
+    };
+    let request = v1::WitnessRequest { cluster_id: cluster.id.0.to_vec(), seen: Some(Seen::Epoch(report)) };
+    cluster.signer(0, "alpha").witness(request).await.map(drop).map_err(|status| status.code())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_epoch_of_the_future_is_refused() {
+    let mut cluster = Cluster::formatted_with(1);
+    cluster.start(0).await;
+    let keys = [add_key_of(&cluster, ethereum_key(1)).await];
+
+    assert_eq!(report_epoch(&cluster, &keys, 100_000_000).await, Err(Code::InvalidArgument));
+    assert_eq!(report_epoch(&cluster, &keys, 100).await, Ok(()));
 }

@@ -19,9 +19,16 @@ pub(in crate::service) fn sees_in_stream(who: &Identity, event: &v1::Event) -> b
 }
 
 impl Team {
-    /// A signer without keys may be the team's next one.
     pub(crate) fn sees_signer(&self, name: &str) -> bool {
-        self.use_of(name) != SignerUse::Foreign
+        matches!(self.use_of(name), SignerUse::Own | SignerUse::Shared | SignerUse::Reserved)
+    }
+
+    pub(crate) fn sees_announcement(&self, announcement: &v1::Announcement) -> bool {
+        match announcement.about.split_once(' ') {
+            Some(("key", name)) => self.who.covers(name),
+            Some(("signer", name)) => self.sees_signer(name),
+            _ => true,
+        }
     }
 
     /// Whether trouble with this subject concerns the team.
@@ -53,7 +60,8 @@ impl Team {
             return !self.who.covers(word);
         }
         // A name can be the start of a file name, or the end of a sentence.
-        !self.sees_signer(word) || word.rsplit_once('.').is_some_and(|(stem, _)| self.is_foreign_name(stem))
+        self.use_of(word) == SignerUse::Foreign
+            || word.rsplit_once('.').is_some_and(|(stem, _)| self.is_foreign_name(stem))
     }
 
     /// Leaves the problems and the advice for this team. Returns the number of its idle keys.
@@ -100,17 +108,13 @@ impl Team {
     }
 
     pub(in crate::service) fn limit_status(&self, status: &mut v1::NodeStatusResponse) {
-        status.announcements.retain(|announcement| match announcement.about.split_once(' ') {
-            Some(("key", name)) => self.who.covers(name),
-            Some(("signer", name)) => self.sees_signer(name),
-            _ => true,
-        });
+        status.announcements.retain(|announcement| self.sees_announcement(announcement));
 
         status.signers.retain(|signer| self.sees_signer(&signer.signer));
         for signer in &mut status.signers {
             signer.keys.retain(|key| self.has_key(&key.key_id));
             signer.problems = signer.problems.iter().map(|text| self.redact(text)).collect();
-            if self.use_of(&signer.signer) == SignerUse::Unused {
+            if self.use_of(&signer.signer) == SignerUse::Reserved {
                 signer.problems.clear();
             }
         }

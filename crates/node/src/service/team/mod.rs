@@ -62,6 +62,8 @@ enum SignerUse {
     Own,
     Shared,
     Foreign,
+    /// It has no key, and its name says that it is for this team.
+    Reserved,
     Unused,
 }
 
@@ -132,8 +134,14 @@ impl Team {
     }
 
     fn use_of(&self, signer: &str) -> SignerUse {
-        let Ok(signer) = SignerId::parse(signer) else { return SignerUse::Unused };
-        self.signers.get(&signer).copied().unwrap_or(SignerUse::Unused)
+        let Ok(id) = SignerId::parse(signer) else { return SignerUse::Unused };
+        if let Some(known) = self.signers.get(&id) {
+            return *known;
+        }
+
+        // The limit `juno` also reserves `juno-a`.
+        let mut names = signer.match_indices('-').map(|(at, _)| &signer[..at]).chain([signer]);
+        if names.any(|name| self.who.covers(name)) { SignerUse::Reserved } else { SignerUse::Unused }
     }
 
     /// Why the team may not touch the target. The text is the same for a foreign key and an unknown one.
@@ -147,14 +155,20 @@ impl Team {
             Target::PublicKey(key) if !self.foreign_public_keys.contains(key) => None,
             Target::PublicKey(_) => Some("another key has this public key".to_owned()),
             Target::Registration(signer) => match self.use_of(signer) {
-                SignerUse::Own | SignerUse::Shared | SignerUse::Unused => None,
+                SignerUse::Own | SignerUse::Shared | SignerUse::Reserved => None,
+                SignerUse::Unused => Some(format!(
+                    "signer {signer:.64} has no key, and may be for another team: name it after your key, as in \
+                     KEY-a, or ask for a certificate that also has its name"
+                )),
                 SignerUse::Foreign => Some(format!("signer {signer} has only other keys")),
             },
             Target::Signer { name, is_undo } => match self.use_of(name) {
                 SignerUse::Own => None,
-                SignerUse::Unused if is_undo => None,
+                SignerUse::Reserved if is_undo => None,
                 SignerUse::Shared => Some(format!("signer {name} has other keys too")),
-                SignerUse::Foreign | SignerUse::Unused => Some(format!("signer {name:.64} has none of them")),
+                SignerUse::Foreign | SignerUse::Reserved | SignerUse::Unused => {
+                    Some(format!("signer {name:.64} has none of them"))
+                }
             },
         }
     }
