@@ -58,6 +58,15 @@ async fn a_new_key_waits_while_its_old_signer_runs() {
         let (status, refusal) = sign(&alpha, world.key(0), request).await;
         assert!(status == 412 && refusal.contains("not live for 2 epochs; so far 0"), "{status} {refusal}");
     }
+    // The answer must not wait for a leader, because the client holds back the messages of other keys meanwhile.
+    eventually("a refusal without a leader", async || {
+        sign(&alpha, world.key(0), aggregate).await;
+        world.guard.set_leader(None);
+        let (_, refusal) = sign(&alpha, world.key(0), aggregate).await;
+        world.guard.set_leader(Some(1));
+        refusal.contains("not live for 2 epochs").then_some(())
+    })
+    .await;
     let never_live = [
         "AGGREGATION_SLOT",
         "DEPOSIT",
