@@ -390,6 +390,9 @@ pub struct Primary {
     /// An operator has moved the lease to another signer, so it does not return automatically.
     #[n(1)]
     pub is_suspended: bool,
+    /// While the lease is free: the signer that has returned it.
+    #[n(2)]
+    pub returned_by: Option<SignerId>,
 }
 
 /// See [`KeyRecord::old_history`].

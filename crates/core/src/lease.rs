@@ -51,10 +51,11 @@ fn grant(record: &mut KeyRecord, to: &Holder) -> Result<Verdict, Denial> {
     }
     record.holder = Some(to.clone());
     record.epoch = next;
-    if let Some(primary) = &mut record.primary
-        && primary.signer == to.signer
-    {
-        primary.is_suspended = false;
+    if let Some(primary) = &mut record.primary {
+        primary.returned_by = None;
+        if primary.signer == to.signer {
+            primary.is_suspended = false;
+        }
     }
     Ok(Verdict::Granted(Grant { holder: to.clone(), epoch: next, previous }))
 }
@@ -97,8 +98,13 @@ pub(crate) fn handover(
         cluster.check_rules(RULES_WITH_GROUNDS)?;
     }
 
+    // A drain can end with the return of the lease.
+    let from = match &record.holder {
+        Some(holder) => Some(&holder.signer),
+        None => record.primary.as_ref().and_then(|primary| primary.returned_by.as_ref()),
+    };
     let in_maintenance = cluster.in_maintenance();
-    let is_evacuated = matches!(&record.holder, Some(holder) if in_maintenance.contains(&holder.signer));
+    let is_evacuated = matches!(from, Some(signer) if in_maintenance.contains(signer));
     let verdict = grant(record, to)?;
 
     // The choice of an operator stands. Maintenance is no choice of a place, and has its own end.
@@ -151,6 +157,9 @@ pub(crate) fn release(
     }
     record.end_window_and_lease();
     record.holder = None;
+    if let Some(primary) = &mut record.primary {
+        primary.returned_by = Some(holder.signer.clone());
+    }
     Ok(Verdict::Released { epoch })
 }
 

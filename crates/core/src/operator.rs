@@ -276,7 +276,9 @@ pub(crate) fn set_primary(
     }
     check_not_retired(record)?;
 
-    let primary = signer.map(|signer| Box::new(Primary { signer: signer.clone(), is_suspended: false }));
+    let returned_by = record.primary.as_ref().and_then(|old| old.returned_by.clone());
+    let primary =
+        signer.map(|signer| Box::new(Primary { signer: signer.clone(), is_suspended: false, returned_by }));
     if record.primary == primary {
         return Ok(already_done(record));
     }

@@ -82,19 +82,28 @@ fn only_the_choice_of_an_operator_suspends_a_primary() {
     }
     set_primary(&mut machine, Some(2));
     assert!(!is_suspended_after_move(&mut machine, 1, automatic()));
+}
 
-    for number in [0, 2] {
-        let mut machine = under(9);
-        set_primary(&mut machine, Some(2));
-        change_cluster(
-            &mut machine,
-            Action::SetMaintenance {
-                expected_version: 0,
-                signer: signer(number),
-                begins: true,
-                reason: reason(""),
-            },
-        );
-        assert!(!is_suspended_after_move(&mut machine, 1, None), "{number} is in maintenance");
+/// An identity lease and a lease with a reserved window are returned before they move.
+#[test]
+fn maintenance_of_the_holder_or_the_primary_suspends_nothing_even_if_the_lease_was_returned() {
+    for is_returned in [false, true] {
+        for (number, expected) in [(0, false), (2, false), (1, true)] {
+            let mut machine = under(9);
+            set_primary(&mut machine, Some(2));
+            let (signer, reason) = (signer(number), reason(""));
+            change_cluster(
+                &mut machine,
+                Action::SetMaintenance { expected_version: 0, signer, begins: true, reason },
+            );
+
+            if is_returned {
+                let KeyRecord { holder, epoch, .. } = record(&machine).clone();
+                let release = Action::Release { holder: holder.unwrap(), epoch, give_back: None };
+                assert_eq!(machine.act(COMETBFT, release).rule(), Rule::LeaseReleased);
+            }
+            let is_suspended = is_suspended_after_move(&mut machine, 1, None);
+            assert_eq!(is_suspended, expected, "{number} is in maintenance, returned: {is_returned}");
+        }
     }
 }
