@@ -92,8 +92,25 @@ impl Admission {
         });
     }
 
+    /// Runs `ask` for these members. If a peer reports newer ones before it ends, it begins again with those.
+    pub(crate) async fn ask_newest<Asking: Future<Output = ()>>(
+        &self,
+        mut members: StoredMembership,
+        ask: impl Fn(Membership) -> Asking,
+    ) {
+        loop {
+            tokio::select! {
+                // A new node has no members to ask. It gets the log, also if a report has arrived during its start.
+                biased;
+                () = ask(members.membership().clone()) => return,
+                newer = self.newer_members(*members.log_id()) => members = newer,
+            }
+            tracing::info!(members = %members.membership(), "members changed while this node was stopped: asking the new members");
+        }
+    }
+
     /// Waits until a peer reports members that were committed after those at `known`.
-    pub(crate) async fn newer_members(&self, known: Option<LogId>) -> StoredMembership {
+    pub(super) async fn newer_members(&self, known: Option<LogId>) -> StoredMembership {
         let mut reported_members = self.reported_members.subscribe();
         let newer = reported_members.wait_for(|members| *members.log_id() > known).await;
         // This cannot fail: the sender lives in `self`.
@@ -174,6 +191,24 @@ mod tests {
         assert!(!is_majority(&joint, &BTreeSet::from([1, 2, 4])));
         assert!(is_majority(&joint, &BTreeSet::from([1, 3, 4])));
         assert!(!is_majority(&membership(&[&[1, 2]]), &BTreeSet::from([1])));
+    }
+
+    /// Bug: chance decided. If the new node could not connect to the others, it then never got the log, and a change of
+    /// members waited without naming the cause.
+    #[test]
+    fn a_new_node_asks_no_members_that_were_reported_during_its_start() {
+        let log_id = LogId::new(interlock_store::LeaderId { term: 1, node_id: 1 }, 5);
+        let only_an_empty_list_ends = |asked: Membership| async move {
+            if asked.nodes().next().is_some() {
+                std::future::pending::<()>().await;
+            }
+        };
+        for _ in 0..64 {
+            let admission = Admission::default();
+            admission.hear_of(StoredMembership::new(Some(log_id), membership(&[&[1, 2, 3]])));
+            let asking = admission.ask_newest(StoredMembership::default(), only_an_empty_list_ends);
+            assert_eq!(futures::FutureExt::now_or_never(asking), Some(()));
+        }
     }
 
     #[test]

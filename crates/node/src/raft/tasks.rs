@@ -20,7 +20,7 @@ pub(crate) async fn join(network: PeerNetwork, raft: Raft) -> String {
     // Ask openraft itself. Its metrics come later, and would at first contain no members to ask.
     let seen =
         raft.with_raft_state(|state| StoredMembership::clone(state.membership_state.effective())).await;
-    let mut members = match seen {
+    let members = match seen {
         Ok(members) => members,
         Err(error) => return format!("consensus stopped: {error}"),
     };
@@ -29,14 +29,8 @@ pub(crate) async fn join(network: PeerNetwork, raft: Raft) -> String {
     if local.founders != JOINED_LATER && members.nodes().next().is_none() {
         return "the cluster was founded with members, and consensus knows none".to_owned();
     }
-    loop {
-        let asked = members.membership().clone();
-        tokio::select! {
-            () = ask_peers(Arc::clone(peers), asked, |id, node| network.dial(id, node)) => break,
-            newer = peers.admission.newer_members(*members.log_id()) => members = newer,
-        }
-        tracing::info!(members = %members.membership(), "members changed while this node was stopped: asking the new members");
-    }
+    let ask = |members| ask_peers(Arc::clone(peers), members, |id, node| network.dial(id, node));
+    peers.admission.ask_newest(members, ask).await;
     std::future::pending().await
 }
 

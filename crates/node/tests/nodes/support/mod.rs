@@ -234,12 +234,14 @@ impl Cluster {
         eventually("a leader", async || {
             let mut leaders = Vec::new();
             for index in asked {
-                let status =
-                    self.operator(*index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
-                leaders.push(usize::try_from(status.into_inner().leader?).unwrap() - 1);
+                let status = self.operator(*index).node_status(v1::NodeStatusRequest::default()).await;
+                let status = status.map_err(|error| format!("node {}: {error}", index + 1))?.into_inner();
+                let leader = status.leader.ok_or_else(|| format!("a node without one: {status:?}"))?;
+                leaders.push(usize::try_from(leader).unwrap() - 1);
             }
-            let runs = |leader: usize| self.nodes[leader].is_some();
-            leaders.iter().all(|leader| *leader == leaders[0] && runs(*leader)).then(|| leaders[0])
+            let is_agreed =
+                leaders.iter().all(|leader| *leader == leaders[0] && self.nodes[*leader].is_some());
+            if is_agreed { Ok(leaders[0]) } else { Err(format!("the leaders {leaders:?}")) }
         })
         .await
     }
