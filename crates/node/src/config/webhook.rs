@@ -35,6 +35,7 @@ pub enum Format {
     /// For PagerDuty's Events API v2.
     PagerDuty,
     Telegram,
+    Discord,
     /// No messages, but a sign of life while the cluster can approve.
     Heartbeat,
 }
@@ -120,6 +121,7 @@ pub(crate) enum Receiver {
     PagerDuty,
     /// A Telegram bot, with the chat that it writes to.
     Telegram(ChatId),
+    Discord,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -219,11 +221,14 @@ impl Webhook {
             {
                 Some("a heartbeat gets no messages: remove keys, except_keys and severity")
             }
-            Format::Json | Format::Slack | Format::Heartbeat if !has_url => {
+            Format::Json | Format::Slack | Format::Discord | Format::Heartbeat if !has_url => {
                 Some("url is missing: give url or url_file")
             }
             Format::Slack if has_token => {
                 Some("Slack uses no token: its address is the secret; put it into url_file")
+            }
+            Format::Discord if has_token => {
+                Some("Discord uses no token: its address is the secret; put it into url_file")
             }
             Format::PagerDuty if !has_token => {
                 Some("the integration key of PagerDuty is missing: give token_file or token_env")
@@ -232,9 +237,7 @@ impl Webhook {
                 Some("the token of the Telegram bot is missing: give token_file or token_env")
             }
             Format::Telegram if !chat => Some("chat_id is missing: the chat that the Telegram bot writes to"),
-            Format::Json | Format::Slack | Format::PagerDuty | Format::Heartbeat if chat => {
-                Some("chat_id is for format = \"telegram\"")
-            }
+            format if chat && format != Format::Telegram => Some("chat_id is for format = \"telegram\""),
             _ => None,
         }
     }
@@ -246,6 +249,7 @@ impl Webhook {
     pub(crate) fn receiver(&self) -> Receiver {
         match (self.format, &self.chat_id) {
             (Format::Slack, _) => Receiver::Slack,
+            (Format::Discord, _) => Receiver::Discord,
             (Format::PagerDuty, _) => Receiver::PagerDuty,
             (Format::Telegram, Some(chat)) => Receiver::Telegram(chat.clone()),
             // `check` has rejected Telegram without a chat.
@@ -347,6 +351,8 @@ mod tests {
             ("", "url is missing"),
             ("format = 'slack'", "url is missing"),
             ("format = 'slack'\nurl_file = 'u'\ntoken_file = 't'", "Slack uses no token"),
+            ("format = 'discord'", "url is missing"),
+            ("format = 'discord'\nurl_file = 'u'\ntoken_file = 't'", "Discord uses no token"),
             ("format = 'pagerduty'", "integration key"),
             ("format = 'telegram'\nchat_id = -5", "token of the Telegram bot"),
             ("format = 'telegram'\ntoken_file = 't'", "chat_id is missing"),

@@ -11,7 +11,7 @@ impl Webhook {
         match self.format {
             Format::Json if self.incidents => Style::Pager,
             Format::Json | Format::Heartbeat => Style::Alarms,
-            Format::Slack | Format::Telegram => Style::Chat,
+            Format::Slack | Format::Telegram | Format::Discord => Style::Chat,
             Format::PagerDuty => Style::Pager,
         }
     }

@@ -24,7 +24,7 @@ impl Receiver {
     pub(super) fn messages_max(&self) -> usize {
         match self {
             Self::Json => 100,
-            Self::Slack | Self::PagerDuty | Self::Telegram(..) => 1_000,
+            Self::Slack | Self::PagerDuty | Self::Telegram(..) | Self::Discord => 1_000,
         }
     }
 
@@ -49,6 +49,7 @@ impl Receiver {
             Self::Slack => vec![chat::slack(post)],
             Self::PagerDuty => pagerduty::bodies(post),
             Self::Telegram(_) => vec![chat::telegram(post)],
+            Self::Discord => vec![chat::discord(post)],
         };
         bodies.into_iter().map(|body| body.to_string().into_bytes()).collect()
     }
@@ -78,7 +79,9 @@ impl Receiver {
         let text = "earlier messages did not arrive here: run `interlock status`";
         self.bodies(&match self {
             Self::PagerDuty => Post { caught_up: true, ..Post::new(cluster, node) },
-            Self::Json | Self::Slack | Self::Telegram(_) => Post::test(cluster, node, text, at_ms),
+            Self::Json | Self::Slack | Self::Telegram(_) | Self::Discord => {
+                Post::test(cluster, node, text, at_ms)
+            }
         })
     }
 
@@ -93,7 +96,7 @@ impl Receiver {
     /// The pause that the receiver needs after this answer, if it has no HTTP header for it.
     pub(super) fn retry_after(&self, status: u16, answer: &str) -> Option<Duration> {
         match self {
-            Self::Json | Self::Slack => None,
+            Self::Json | Self::Slack | Self::Discord => None,
             Self::PagerDuty => (status == 429).then_some(PAGERDUTY_PAUSE),
             Self::Telegram(..) => parameter(answer, "retry_after")?.as_u64().map(Duration::from_secs),
         }
@@ -118,7 +121,7 @@ impl Receiver {
     /// Adds the recipient to a request. It can change while the request waits.
     pub(super) fn addressed(&self, body: &[u8], token: Option<&Token>) -> Vec<u8> {
         let (field, recipient) = match self {
-            Self::Json | Self::Slack => return body.to_vec(),
+            Self::Json | Self::Slack | Self::Discord => return body.to_vec(),
             Self::PagerDuty => ("routing_key", json!(token.map(Token::secret))),
             Self::Telegram(chat) => ("chat_id", json!(chat)),
         };

@@ -48,6 +48,21 @@ fn text_of_people_stays_text_in_slack_and_telegram() {
 }
 
 #[test]
+fn discord_gets_one_block_of_code_that_notifies_no_one_and_fits_its_limit() {
+    let discord = toml::from_str::<crate::config::Webhook>("format = 'discord'").unwrap().receiver();
+    let body = &bodies(&discord, &post(vec![message("alarm", None, "``` @everyone [a](http://b)")]))[0];
+    let content = "```\nAlarm: val: ''' @everyone [a](http://b)\nInterlock cluster 4f1e, guard node 2\n```";
+    assert_eq!(*body, json!({ "content": content, "allowed_mentions": { "parse": [] } }));
+
+    for text in ["a".to_owned(), "\u{1f514}".repeat(2_000)] {
+        let many = Post { cluster: "4f".repeat(16), ..post(vec![message("alarm", None, &text); 1_000]) };
+        let body = &bodies(&discord, &many)[0];
+        let content = body["content"].as_str().unwrap();
+        assert!(content.contains("Alarm: val") && content.encode_utf16().count() <= 2_000, "{content}");
+    }
+}
+
+#[test]
 fn many_messages_fit_into_one_text_and_the_rest_is_counted() {
     let long = "ж".repeat(2_000);
     let post = Post { more: 3, ..post(vec![message("alarm", None, &long); 50]) };
