@@ -3,6 +3,7 @@
 //! `recorder` puts into the log what only the leader knows. `keeper` makes this node have each page that it must keep.
 
 mod keeper;
+mod leaderless;
 mod read;
 mod recorder;
 mod retention;

@@ -1,6 +1,7 @@
 //! Keeps the log equal to what the leader knows: alarms, blocks, standings, certificates and revocations. It compares
 //! the two, so a failed entry needs no retry of its own.
 
+use super::leaderless::LastLeader;
 use crate::health::Monitor;
 use crate::proposer::{ProposeError, Proposer};
 use interlock_core::Reason;
@@ -28,6 +29,7 @@ impl Recorder {
     pub(crate) async fn run(self) -> String {
         let Monitor { cluster, findings, memory, .. } = &*self.health;
         let mut blocks_at = Instant::now();
+        let mut last_leader = LastLeader::new(cluster);
         loop {
             tokio::time::sleep(ALARMS_EVERY).await;
             if cluster.leader_with_quorum() != Some(cluster.local.node_id) {
@@ -36,10 +38,15 @@ impl Recorder {
                     memory.witnesses.lock().values_mut().for_each(|key| key.forget_chain());
                     self.health.admission.certificates.lock().retain(|owner, _| !is_client(owner));
                 }
+                last_leader.follow(cluster).await;
                 continue;
             }
             if findings.alarms.must_take_over() && !self.take_over().await {
                 continue;
+            }
+
+            if let Err(error) = last_leader.lead(&self.proposer).await {
+                tracing::debug!(%error, "the time without a leader is not recorded yet");
             }
 
             let with_blocks = blocks_at.elapsed() >= BLOCKS_EVERY;

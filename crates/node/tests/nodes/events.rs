@@ -3,9 +3,11 @@
 use crate::support::actor::{Actor, Script};
 use crate::support::signer::{Signer, add_key, add_key_request, approved, committed, denied_rule, prevote};
 use crate::support::{Cluster, DEADLINE, eventually, failovers};
+use interlock_core::events::{self, Fact, TrailView};
 use interlock_node::config::Storage;
 use interlock_proto::v1::{EventKind, operator_client::OperatorClient};
 use interlock_proto::{Identity, Role, v1};
+use std::time::Duration;
 use tonic::{Code, Streaming};
 
 async fn open(cluster: &Cluster, index: usize, request: v1::EventsRequest) -> Streaming<v1::Event> {
@@ -228,6 +230,32 @@ async fn a_reader_with_a_start_gets_each_refusal_or_a_gap() {
     eventually("a gap for the refusals in the snapshot", async || {
         let events = all(open(&cluster, behind, everything(false)).await).await;
         events.into_iter().find(|event| event.kind() == EventKind::Gap && event.rule == 10)
+    })
+    .await;
+}
+
+/// No node can record that while it lasts.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_trail_has_the_time_in_which_all_guard_nodes_were_down() {
+    const DOWN_MS: u64 = 5_500;
+    let mut cluster = Cluster::running().await;
+    add_key(&cluster).await;
+    for index in 0..3 {
+        cluster.stop(index).await;
+    }
+    tokio::time::sleep(Duration::from_millis(DOWN_MS)).await;
+    for index in 0..3 {
+        cluster.start(index).await;
+    }
+
+    eventually("the ended alarm", async || {
+        let answer = cluster.operator(0).event_trail(v1::EventTrailRequest { page: None }).await.ok()?;
+        let TrailView { outline, .. } = events::from_bytes(&answer.into_inner().encoded?)?;
+        outline.read(&outline.open_page(0)?)?.into_iter().find(|(_, event)| {
+            let Fact::Alarm(alarm) = &event.fact else { return false };
+            let is_long = alarm.raised_at_ms.is_some_and(|ms| ms + DOWN_MS <= event.unix_ms);
+            alarm.id.1 == "no_leader" && !alarm.is_open && is_long
+        })
     })
     .await;
 }

@@ -272,6 +272,11 @@ impl Collector {
         match &event.fact {
             Fact::Command(command, verdict) => self.identify(command, verdict, Some(event.unix_ms)),
             Fact::Epochs(clock, sheets) => self.add_sheets(*clock, sheets),
+            Fact::Alarm(alarm) if alarm.id.1 == Kind::NoLeader.label() => {
+                if let Some(since_ms) = alarm.raised_at_ms.filter(|_| !alarm.is_open) {
+                    self.add_cause_of_all(Cause::no_leader(since_ms, event.unix_ms));
+                }
+            }
             Fact::Alarm(alarm) => self.add_signer_alarm(alarm, event.unix_ms),
             _ => {}
         }
@@ -301,6 +306,11 @@ impl Collector {
             matched.extend(choice.cloned());
             only.is_empty() || choice.is_some()
         });
+    }
+
+    fn add_cause_of_all(&mut self, cause: Cause) {
+        self.uptimes.causes_of_all.push(cause.clone());
+        self.validators.add_cause(None, cause);
     }
 
     /// The text of such an alarm can name the key of another customer, so it is replaced.
@@ -339,8 +349,7 @@ impl Collector {
         if let Fact::Restored { since_ms, .. } = event.fact {
             let [from, to] = [since_ms.max(self.period.from_ms), event.unix_ms].map(rfc3339);
             self.lacks(format!("the events from {from} to {to} were lost in a restore"));
-            self.uptimes.restores.push(Cause::restore(event.span_ms()));
-            self.validators.add_cause(None, Cause::restore(event.span_ms()));
+            self.add_cause_of_all(Cause::restore(event.span_ms()));
         }
         if !self.is_chosen(event.key) {
             return;

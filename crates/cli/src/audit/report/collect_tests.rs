@@ -458,3 +458,36 @@ fn a_wrong_clock_hides_no_event() {
         );
     }
 }
+
+/// Blocks take 10 s. The votes of the heights 20 to 39 are lost, and the next one is signed at 410 s.
+#[test]
+fn a_time_without_a_leader_is_the_cause_of_the_blocks_that_it_cost() {
+    use interlock_core::witness::{Outcome, Run};
+    use interlock_health::incident::Alarm;
+    let event = |unix_ms, key, fact| {
+        let at = LogPosition { log_index: 1, item: 0 };
+        Event { at, unix_ms, fact, key, key_name: None, author: None, newest_record: None }
+    };
+    let run = |(first, outcome): (u32, Outcome)| {
+        let [first_unix_seconds, last_unix_seconds] = [first, first + 19].map(|it| i64::from(it) * 10);
+        Run { first_height: first.into(), count: 20, first_unix_seconds, last_unix_seconds, outcome }
+    };
+    let runs = [(0, Outcome::Signed), (20, Outcome::Missed), (40, Outcome::Signed)].map(run);
+
+    for (from_ms, to_ms, kind) in
+        [(202_000, 409_000, Some("no_leader")), (300_000, 409_000, None), (100_000, 150_000, None)]
+    {
+        let problem = interlock_health::Problem::of(Kind::NoLeader, &Subject::Cluster, "no leader");
+        let record = Alarm::of(&problem, Some(from_ms)).to_record((Subject::Cluster.id(), Kind::NoLeader));
+        let ended = Fact::Alarm(Box::new(AlarmRecord { is_open: false, ..record }));
+
+        let key = KeyId([1; 32]);
+        let mut collector = Collector::new(Period { from_ms: 0, to_ms: 600_000 })
+            .only(KeyChoice::parse(&key.to_string()).into_iter().collect());
+        collector.add_event(None, &event(to_ms, None, ended));
+        collector.add_event(None, &event(590_000, Some(key), Fact::Blocks(runs.into())));
+        let uptime = serde_json::to_value(&collector.finish_events(600_000, 600_000).uptime[0]).unwrap();
+        assert_eq!(uptime["outages"][0]["cause_kind"].as_str(), kind, "{from_ms} to {to_ms}");
+        assert_eq!(uptime["heights"], serde_json::json!([0, 59]));
+    }
+}

@@ -13,16 +13,16 @@ pub(super) fn render(document: &Document) -> String {
         csv += &row("Warning", "", "", None, warning);
     }
     for key in &document.keys {
-        let KeySummary { result, chain_id, covers, .. } = key;
+        let KeySummary { result, chain_id, covers, range, .. } = key;
         let text = format!("{result} ({} %), until {}, chain {chain_id}", document.target, document.to);
         match covers {
             Covers::Address(address) => {
-                let text = format!("{text}, validator address {address}");
+                let text = format!("{text}, validator address {address}{range}");
                 csv += &row("Uptime", &key.name, &document.from, Some(key.total), &text);
             }
             Covers::Set { duties, validators } => {
                 let total = validators.iter().any(|it| it.attestations.is_some()).then_some(key.total);
-                csv += &row("Uptime", &key.name, &document.from, total, &format!("{text}. {duties}"));
+                csv += &row("Uptime", &key.name, &document.from, total, &format!("{text}{range}. {duties}"));
                 for ValidatorLine { name, public_key, attestations, proposals } in validators {
                     let text = format!("public key {public_key}, proposals: {proposals}");
                     csv += &row("Validator", name, &document.from, *attestations, &text);

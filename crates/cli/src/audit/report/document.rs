@@ -31,6 +31,8 @@ pub(super) struct KeySummary {
     pub(super) name: String,
     pub(super) chain_id: String,
     pub(super) covers: Covers,
+    /// See [`range_text`].
+    pub(super) range: String,
     pub(super) result: TargetResult,
     pub(super) total: Counts,
     /// Each date of the period. `None`: no block was seen.
@@ -78,6 +80,7 @@ impl Document {
             name: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
             chain_id: key.chain_id.as_deref().unwrap_or("unknown").to_owned(),
             covers: Covers::Address(key.validator_address.as_deref().unwrap_or("unknown").to_owned()),
+            range: range_text("blocks", key.heights),
             result: judge(
                 key.total,
                 target,
@@ -95,6 +98,7 @@ impl Document {
                 name: set_name(set),
                 chain_id: set.chain_id.clone(),
                 covers: Covers::Set { duties: duties_text(set), validators },
+                range: range_text("epochs", set.epochs),
                 result: judge(total, target, warning.is_some()),
                 total,
                 days: days.clone().map(|day| (date(day), set.days.get(&day).copied())).collect(),
@@ -123,6 +127,11 @@ fn judge(total: Counts, target: f64, is_incomplete: bool) -> TargetResult {
     } else {
         TargetResult::Unproven
     }
+}
+
+/// The end of the line that names the chain. It is empty if the range is unknown.
+pub(super) fn range_text(unit: &str, range: Option<[u64; 2]>) -> String {
+    range.map(|[first, last]| format!(", {unit} {first} to {last}")).unwrap_or_default()
 }
 
 pub(super) fn set_name(set: &ValidatorSet) -> String {

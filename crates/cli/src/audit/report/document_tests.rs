@@ -95,5 +95,6 @@ fn the_table_names_the_validator_within_the_released_columns() {
     let table = csv::render(&document);
     let lines: Vec<&str> = table.lines().collect();
     assert_eq!(lines[0], "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text");
-    assert!(lines[1].ends_with(", chain juno-1, validator address A1B2\""), "{table}");
+    assert!(lines[1].ends_with(", chain juno-1, validator address A1B2, blocks 0 to 40319\""), "{table}");
+    assert!(html::render(&document).contains("A1B2</code>, blocks 0 to 40319"));
 }

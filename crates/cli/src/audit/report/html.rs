@@ -36,7 +36,7 @@ pub(super) fn render(document: &Document) -> String {
 }
 
 fn summary(key: &KeySummary, target: f64) -> String {
-    let KeySummary { name, chain_id, covers, result, total, days } = key;
+    let KeySummary { name, chain_id, covers, range, result, total, days } = key;
     let chain_id = escape(chain_id);
     let (address, duties) = match covers {
         Covers::Address(address) => {
@@ -52,7 +52,7 @@ fn summary(key: &KeySummary, target: f64) -> String {
     let bars: String = days.iter().map(|(date, counts)| bar(date, *counts, target, covers)).collect();
     format!(
         "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n\
-         <p>Chain <code>{chain_id}</code>{address}</p>\n\
+         <p>Chain <code>{chain_id}</code>{address}{range}</p>\n\
          <div class=days>{bars}</div>\n<p class=soft>{duties}</p></section>\n",
         escape(name),
         percent_text(total.percent()),

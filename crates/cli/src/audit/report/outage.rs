@@ -41,6 +41,8 @@ pub(super) enum CauseKind {
     Restored,
     #[display("the validator was moving to Interlock")]
     Added,
+    #[display("the guard cluster was unavailable")]
+    NoLeader,
     #[display("a fault")]
     Alarm,
     #[display("a drill")]
@@ -97,6 +99,12 @@ impl Cause {
     /// The cluster was lost between its backup and its restore.
     pub(super) fn restore(span_ms: RangeInclusive<u64>) -> Self {
         Self { kind: CauseKind::Restored, detail: None, span_ms }
+    }
+
+    /// The guard nodes notice a lost leader no later than a lost holder.
+    pub(super) fn no_leader(since_ms: u64, until_ms: u64) -> Self {
+        let span_ms = since_ms.saturating_sub(FAILOVER_AFTER_MS)..=until_ms;
+        Self { kind: CauseKind::NoLeader, detail: None, span_ms }
     }
 
     /// A command for many keys makes many such causes.
@@ -160,8 +168,10 @@ fn cause_of(lost: &[Stretch], good_ms: u64, next_ms: u64, causes: &[&Cause]) -> 
 
     let late = Cause { kind: CauseKind::Late, detail: None, span_ms: first_vote_ms..=first_vote_ms };
     let recorded = causes.iter().copied().filter(|cause| {
+        // The next leader records that cause at its end, and the next block or epoch can be older than its vote.
+        let delay_ms = if cause.kind == CauseKind::NoLeader { ALARM_AFTER_MS } else { ROUNDING_MS };
         *cause.span_ms.start() < first_vote_ms.saturating_add(ROUNDING_MS)
-            && (good_ms..next_ms.saturating_add(ROUNDING_MS)).contains(cause.span_ms.end())
+            && (good_ms..next_ms.saturating_add(delay_ms)).contains(cause.span_ms.end())
     });
     let candidates = recorded.chain((first.outcome == Some(Outcome::NotIncluded)).then_some(&late));
     candidates.min_by_key(|cause| cause.kind).cloned()

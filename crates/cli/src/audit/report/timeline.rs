@@ -50,6 +50,11 @@ impl Timeline {
         }
     }
 
+    /// The first and the last.
+    pub(super) fn epochs(&self) -> Option<[u64; 2]> {
+        Some([*self.steps.first_key_value()?.0, self.steps.last_key_value()?.0 - 1])
+    }
+
     /// Epochs in a row, with the counts of each single one.
     fn levels(&self) -> Vec<(Range<u64>, Counts)> {
         let mut level = [0_i64; 3];

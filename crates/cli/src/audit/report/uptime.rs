@@ -24,6 +24,8 @@ pub(super) struct Uptime {
     pub(super) chain_id: Option<String>,
     /// As commits and explorers have it.
     pub(super) validator_address: Option<String>,
+    /// The first and the last that are counted. Null: none is known.
+    pub(super) heights: Option<[u64; 2]>,
     /// The number for each of [`OUTCOMES`].
     pub(super) blocks: BTreeMap<&'static str, u64>,
     /// About how many blocks the gaps without heights have.
@@ -68,7 +70,7 @@ pub(super) struct Uptimes {
     /// The chain ID and the address.
     identities: BTreeMap<KeyId, (String, String)>,
     notes: Vec<(KeyId, Note)>,
-    pub(super) restores: Vec<Cause>,
+    pub(super) causes_of_all: Vec<Cause>,
     /// When each rule last had a note.
     refused_ms: BTreeMap<(KeyId, Rule), u64>,
     /// The keys that were added in the period. They had nothing to sign before.
@@ -166,14 +168,16 @@ impl Uptimes {
             }
             let notes = notes.remove(&key).unwrap_or_default();
             let causes: Vec<&Cause> =
-                notes.iter().flat_map(|note| &note.cause).chain(&self.restores).collect();
+                notes.iter().flat_map(|note| &note.cause).chain(&self.causes_of_all).collect();
             let (chain_id, validator_address) = self.identities.get(&key).cloned().unzip();
             let total = duties.total();
+            let ends = duties.stretches.first().zip(duties.stretches.last());
             uptimes.push(Uptime {
                 key_name: names.get(&key).cloned(),
                 key_id: Some(key.to_string()),
                 chain_id,
                 validator_address,
+                heights: ends.map(|(first, last)| [first.heights.start, last.heights.end - 1]),
                 blocks,
                 unknown_estimated: duties.estimated_blocks(),
                 percent: total.percent(),

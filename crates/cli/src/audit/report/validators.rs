@@ -9,7 +9,7 @@ use super::timeline::{Span, Timeline};
 use interlock_core::KeyId;
 use interlock_core::events::{Absence, EpochClock, KeyPrefix, Sheet};
 use interlock_core::witness::Outcome;
-use interlock_health::uptime::Counts;
+use interlock_health::uptime::{Counts, length, overlap};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -21,6 +21,8 @@ const UNKNOWN_CHAIN: &str = "unknown";
 pub(super) struct ValidatorSet {
     /// The genesis validators root.
     pub(super) chain_id: String,
+    /// The first and the last that are counted. Null: none is known.
+    pub(super) epochs: Option<[u64; 2]>,
     /// Of the attestations, if all unknown ones were missed. Null: none was owed, or no epoch is recorded.
     pub(super) percent: Option<f64>,
     /// Null: no epoch is recorded, so even their number is unknown.
@@ -283,6 +285,7 @@ impl Validators {
             set.validators.sort_by(|one, other| one.key_name.cmp(&other.key_name));
             set.proposals.iter_mut().for_each(|sum| sum.missed_slots.sort_unstable());
             if let Some(timeline) = self.timelines.get(chain_id) {
+                set.epochs = timeline.epochs();
                 set.days = timeline.days();
                 set.outages = timeline.outages(&causes);
                 set.unobserved = timeline.unobserved();
@@ -306,14 +309,6 @@ impl ValidatorSet {
         sum.missed_slots.extend(&tally.proposals.missed_slots);
         sum.unknown_epochs += tally.proposals.unknown_epochs;
     }
-}
-
-fn overlap(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
-    one.start.max(other.start)..one.end.min(other.end)
-}
-
-fn length(range: &Range<u64>) -> u64 {
-    range.end.saturating_sub(range.start)
 }
 
 #[cfg(test)]

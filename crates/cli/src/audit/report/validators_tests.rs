@@ -150,6 +150,7 @@ fn a_customer_reads_one_outage_of_the_whole_set() {
     );
     for text in [html::render(&document), csv::render(&document)] {
         assert!(text.contains("ours-3") && !text.contains("theirs"), "{text}");
+        assert!(text.contains(", epochs 50 to 89"), "{text}");
     }
 }
 

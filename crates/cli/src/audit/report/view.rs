@@ -1,7 +1,7 @@
 //! The output of a report: one line of JSON, or tables.
 
 use super::collect::{Collected, DoubleSign, Place, Placed};
-use super::document::{all_outages, duties_text, set_name, validator_line};
+use super::document::{all_outages, duties_text, range_text, set_name, validator_line};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
@@ -125,13 +125,16 @@ pub(super) fn render(view: &ReportView) -> String {
         let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
         let [chain_id, address] =
             [&key.chain_id, &key.validator_address].map(|it| it.as_deref().unwrap_or("unknown"));
-        text += &format!("{name}: chain {chain_id}, validator address {address}\n");
+        let range = range_text("blocks", key.heights);
+        text += &format!("{name}: chain {chain_id}, validator address {address}{range}\n");
     }
     if !found.uptime.is_empty() || found.ethereum.is_empty() {
         section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
     }
     for set in &found.ethereum {
-        section(&mut text, &format!("{} of chain {}", set_name(set), set.chain_id), Some(validators(set)));
+        let title =
+            format!("{} of chain {}{}", set_name(set), set.chain_id, range_text("epochs", set.epochs));
+        section(&mut text, &title, Some(validators(set)));
     }
     section(&mut text, "Gaps in the uptime", gaps(found));
     section(&mut text, "Changes", changes(&found.changes));
