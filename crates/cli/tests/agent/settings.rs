@@ -150,6 +150,23 @@ fn only_the_holder_of_a_key_file_may_show_the_identity_with_stake() {
     }
 }
 
+/// Bug: a follower that failed five times in a row stayed down, so its host was never ready again.
+#[test]
+fn systemd_never_gives_up_a_shipped_node() {
+    let folders = std::fs::read_dir(example("")).unwrap().flatten();
+    let files = folders.flat_map(|folder| std::fs::read_dir(folder.path()).into_iter().flatten().flatten());
+    let units: Vec<_> =
+        files.map(|file| file.path()).filter(|it| it.extension() == Some("service".as_ref())).collect();
+    assert!(!units.is_empty());
+    for unit in units {
+        assert!(
+            std::fs::read_to_string(&unit).unwrap().contains("\nStartLimitIntervalSec=0\n"),
+            "{}",
+            unit.display()
+        );
+    }
+}
+
 #[test]
 fn verify_names_an_encoding_that_the_shell_cannot_read() {
     let host = host();

@@ -94,6 +94,7 @@ pub(crate) struct Findings {
     pub(crate) cluster_may_be_slow: tokio::sync::Notify,
     pub(crate) slow_parts: Mutex<SlowParts>,
     pub(crate) memories: Memories,
+    pub(crate) drains: Arc<drain::Drains>,
     /// No other node took the leadership after sessions were lost, so failovers need not wait.
     must_lead_on: AtomicBool,
 }

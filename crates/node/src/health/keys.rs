@@ -169,6 +169,15 @@ impl<'a> KeyLook<'a> {
             has_left_set_alarm: alarm(Kind::NotInSet) == Some(Severity::Critical),
             is_announced: self.announcements.covers_key(key, &record.signers, self.now_ms),
         };
+
+        // An agent is unfit while it stops its validator. A planned failover has asked for that, and has a time limit.
+        if let Some(SignerFacts { link: Link::Open { is_fit, .. }, .. }) = &mut facts.holder
+            && lease.has_identity_lease()
+            && self.monitor.findings.drains.is_moving(key)
+        {
+            *is_fit = true;
+        }
+
         // Signers of shared keys report no positions. Processes that have ended still know what they signed.
         let signers = record.signers.iter().filter(|_| !record.policy.shared);
         for (_, session) in signers.flat_map(|name| of_signer(view.sessions, name)) {

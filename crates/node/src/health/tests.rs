@@ -50,6 +50,23 @@ async fn the_heartbeats_of_the_signers_are_the_facts() {
 }
 
 #[tokio::test]
+async fn an_agent_that_stops_for_a_planned_failover_is_no_problem_until_that_ends() {
+    let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
+    let key = node.add_keys(1, Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await[0];
+    node.apply(key, acquire(&alpha)).await;
+    let now = Instant::now();
+    for (agent, fit) in [(&alpha, false), (&beta, true)] {
+        node.sessions.renewed(agent, Some(&KeyReport { key, fit, ..report(None) }), now).unwrap();
+    }
+    let kinds = || problems_at(&node, key, now).iter().map(|problem| problem.kind).collect::<Vec<_>>();
+
+    let moving = node.drains.begin(key, "operator", &beta).unwrap();
+    assert_eq!(kinds(), []);
+    drop(moving);
+    assert_eq!(kinds(), [Kind::HolderUnfit]);
+}
+
+#[tokio::test]
 async fn a_key_that_stops_signing_becomes_an_alarm_although_all_are_connected() {
     let ((node, key), start) = (with_key().await, Instant::now());
     let at = |seconds| start + Duration::from_secs(seconds);

@@ -132,7 +132,7 @@ impl Shared {
             settings: health.settings.clone(),
             proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
             findings: Arc::clone(&health.findings),
-            drains: Arc::default(),
+            drains: Arc::clone(&health.findings.drains),
         });
         let surveyor = Surveyor { executor: Arc::clone(&executor), asker: asker.clone() };
         Self {
