@@ -37,7 +37,7 @@ pub(crate) enum KeyCommand {
     },
     /// Show one key
     Show {
-        /// Name of the key
+        /// Name of the key, or the public key of an Ethereum validator
         #[arg(value_parser = key_name)]
         name: String,
         #[command(flatten)]

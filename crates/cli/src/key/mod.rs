@@ -16,10 +16,11 @@ mod signer_names;
 mod transfer;
 pub(crate) mod view;
 
-use crate::error::CliError;
-use crate::operator::{OperatorArgs, connect, read_key_and_pause};
+use crate::error::{CliError, codes};
+use crate::operator::{OperatorArgs, connect, read_key_and_pause, wrong_option};
 use crate::output::{self, OutputFormat};
 use args::KeyCommand;
+use interlock_client::OperatorClient;
 use view::{KeyView, render_key, render_keys};
 
 pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
@@ -59,6 +60,20 @@ async fn list(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliEr
 }
 
 async fn show(name: &str, operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
-    let (key, all) = read_key_and_pause(&connect(operator)?, name).await?;
+    let client = connect(operator)?;
+    let (key, all) = read_key_and_pause(&client, &name_of(&client, name).await?).await?;
     output::show(format, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
+}
+
+/// A public key of Ethereum is longer than any name.
+async fn name_of(client: &OperatorClient, text: &str) -> Result<String, CliError> {
+    let Some(public_key) = all::public_keys::parse(text) else { return Ok(text.to_owned()) };
+    let keys = client.list_keys().await?.keys.into_iter();
+    let names: Vec<String> =
+        keys.filter(|key| key.public_key == public_key.as_bytes()).map(|key| key.name).collect();
+    match &names[..] {
+        [name] => Ok(name.clone()),
+        [] => Err(CliError::new(&codes::NO_SUCH_KEY, "no key has this public key".to_owned())),
+        _ => Err(wrong_option("NAME", format!("{} have this public key: give one name", names.join(", ")))),
+    }
 }

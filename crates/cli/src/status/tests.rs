@@ -304,3 +304,22 @@ fn advice_is_shown_and_all_is_well_also_with_an_older_leader() {
         assert!(text.contains(&format!("\nadvice for key val: {expected}\n")), "{text}");
     }
 }
+
+#[test]
+fn many_keys_with_one_problem_are_one_entry() {
+    let entries = |count: usize| {
+        let waiting = |number: usize| v1::Problem {
+            kind: "waiting".into(),
+            about: format!("key k{number}"),
+            text: if number == 0 { "so far 0" } else { "so far 1" }.into(),
+            ..v1::Problem::default()
+        };
+        let health = v1::Health { problems: (0..count).map(waiting).collect(), ..Default::default() };
+        let text = render(&StatusView::of(&changed(|leader| leader.health = Some(health)), None));
+        text.lines().filter(|line| line.contains("so far")).map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert_eq!(entries(5).len(), 5);
+    let many = entries(100);
+    assert_eq!((many.len(), many[0].as_str()), (2, "key k0: so far 0"));
+    assert!(many[1].ends_with("key k8 and 91 more: so far 1"), "{many:?}");
+}

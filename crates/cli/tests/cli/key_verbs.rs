@@ -147,6 +147,8 @@ fn shared_keys(guard: &Guard) {
     let add = format!("{add} --eip3076 history.json --never-signed");
     assert_eq!(guard.json(&add), json!({"keys": KEYS, "changed": KEYS, "already": 0, "refused": []}));
     assert_eq!(guard.json(&add), json!({"keys": KEYS, "changed": 0, "already": KEYS, "refused": []}));
+    assert_eq!(guard.json(&format!("key show {}", public_keys[7]))["name"], "eth-a500000000000007");
+    guard.refused(&format!("key show {} --config operator.toml", public_key(KEYS)), 1, "IL-0043");
     // The keys exist already, but one signed elsewhere since then. The command must report this signing history.
     guard.scratch.write("history.json", &history.to_string().replace("1010", "1020"));
     let message = guard.refused(&format!("{add} --config operator.toml"), 1, "IL-0250");

@@ -4,6 +4,7 @@
 use super::keys::KeyStatus;
 use super::{ClusterView, NodeView, SignerView};
 use crate::explain::shown_by;
+use crate::output::some_names;
 use interlock_core::{KeyId, KeyName, SignerId};
 use interlock_health::{AnswerFacts, ForkReport, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers};
 use interlock_node::certificate_to_renew;
@@ -13,6 +14,8 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 
 const PRINTED_OF_KIND: usize = 10;
+/// If more parts have a problem with the same text, they are one entry.
+const SEPARATE_MAX: usize = 4;
 
 /// Programs rely on the JSON names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -189,24 +192,41 @@ pub(crate) fn causes(problems: &[Problem]) -> Vec<&Problem> {
 pub(crate) fn render(problems: &[Problem]) -> String {
     let mut text = String::new();
     for of_kind in causes(problems).chunk_by(|one, other| one.kind == other.kind) {
-        for cause @ Problem { about, problem, page, lasted_ms, severity, .. } in
-            of_kind.iter().take(PRINTED_OF_KIND)
-        {
+        let entries = entries(of_kind);
+        for entry in entries.iter().take(PRINTED_OF_KIND) {
+            let Problem { problem, page, severity, .. } = entry[0];
+            let about = some_names(&entry.iter().map(|cause| cause.about.as_str()).collect::<Vec<_>>());
+            let lasted_ms = entry.iter().filter_map(|cause| cause.lasted_ms).min();
             let since = lasted_ms.filter(|ms| *ms >= 1_000).map(|ms| format!("for {}; ", age(ms)));
             let level = if severity == Severity::Advice.name() { "advice for " } else { "" };
             text += &format!("\n{level}{about}: {problem}\n    {}{page}\n", since.unwrap_or_default());
-            let effects: Vec<_> = problems.iter().filter(|effect| effect.follows_from(cause)).collect();
+            let is_effect = |effect: &&Problem| entry.iter().any(|cause| effect.follows_from(cause));
+            let effects: Vec<_> = problems.iter().filter(is_effect).collect();
             for same in effects.chunk_by(|one, other| one.kind == other.kind) {
                 let more = (same.len() > 1).then(|| format!(" (and {} more)", same.len() - 1));
                 text +=
                     &format!("    so {}: {}{}\n", same[0].about, same[0].problem, more.unwrap_or_default());
             }
         }
-        if of_kind.len() > PRINTED_OF_KIND {
+        if entries.len() > PRINTED_OF_KIND {
             text += "\nthere are more of this kind: use `--output json`\n";
         }
     }
     text
+}
+
+/// Groups the causes of one kind. No entry is empty.
+fn entries<'a>(causes: &[&'a Problem]) -> Vec<Vec<&'a Problem>> {
+    let mut entries: Vec<Vec<&Problem>> = Vec::new();
+    for &cause in causes {
+        let is_alike = |other: &Problem| other.severity == cause.severity && other.problem == cause.problem;
+        let is_common = causes.iter().filter(|other| is_alike(other)).count() > SEPARATE_MAX;
+        match entries.iter_mut().find(|entry| is_common && is_alike(entry[0])) {
+            Some(entry) => entry.push(cause),
+            None => entries.push(vec![cause]),
+        }
+    }
+    entries
 }
 
 /// A duration for people.

@@ -4,7 +4,7 @@
 
 pub(crate) mod args;
 pub(crate) mod freeze;
-mod public_keys;
+pub(super) mod public_keys;
 mod raised;
 mod register;
 

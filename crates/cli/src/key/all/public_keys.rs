@@ -21,7 +21,7 @@ const LEFT_OUT_SHOWN: usize = 10;
 const FORMS: &str = "use a file with public keys alone, one on each line or with commas between them, or a JSON file: a list of keys, \
     deposit data, or the answer of a key manager";
 
-fn parse(text: &str) -> Option<PublicKey> {
+pub(crate) fn parse(text: &str) -> Option<PublicKey> {
     let text = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
     let bytes = hex::decode(text).ok()?;
     PublicKey::new(&bytes).ok().filter(|_| bytes.len() == PUBLIC_KEY_BYTES)

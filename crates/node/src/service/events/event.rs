@@ -3,9 +3,10 @@
 
 use crate::audit_wire::{Item, describe_event, summary};
 use crate::failover::News;
-use interlock_core::events::{Event, Fact};
+use interlock_core::events::{AlarmRecord, Event, Fact};
 use interlock_core::{Action, Command, KeyId, Rule, Verdict};
-use interlock_health::incident::Alarm;
+use interlock_health::incident::{Alarm, Member};
+use interlock_health::{Severity, Subject};
 use interlock_proto::{holder_to_wire, v1};
 
 pub(super) fn event(item: &Item<'_>, key_name: impl FnOnce() -> String) -> Option<v1::Event> {
@@ -49,6 +50,9 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
     let (kind, rule) = match &recorded.fact {
         Fact::Blocks(_) | Fact::Epochs(..) => return None,
         Fact::Command(..) => return event(&Item::of_event(recorded)?, key_name),
+        Fact::Alarm(record) if let Some(member) = Member::from_record(record) => {
+            return signer_alarm(recorded, record, &member);
+        }
         Fact::Alarm(record) => {
             let ((key, kind), alarm) = Alarm::from_record(record).filter(|(id, _)| id.1.is_listed())?;
             let over = !record.is_open;
@@ -74,6 +78,21 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
         rule_name: rule.map(|rule| rule.name().to_owned()).unwrap_or_default(),
         text: describe_event(recorded),
         applied_at_ms: Some(recorded.unix_ms),
+        ..v1::Event::default()
+    })
+}
+
+/// A signer has an alarm while it is a critical member of an incident. Unlike its problems, that record keeps its
+/// severity, so each alarm gets its end.
+fn signer_alarm(recorded: &Event, record: &AlarmRecord, member: &Member) -> Option<v1::Event> {
+    let is_shown = member.severity == Severity::Critical && matches!(member.subject, Subject::Signer(_));
+    let kind = if record.is_open { v1::EventKind::Alarm } else { v1::EventKind::AlarmOver };
+    is_shown.then(|| v1::Event {
+        kind: kind.into(),
+        log_index: recorded.at.log_index,
+        text: format!("{}: {}", member.subject, member.text),
+        raised_at_ms: record.raised_at_ms,
+        ended_at_ms: (!record.is_open).then_some(recorded.unix_ms),
         ..v1::Event::default()
     })
 }

@@ -48,3 +48,33 @@ fn what_changes_nothing_is_no_event() {
     let again = Verdict::AlreadyDone { rule: Rule::LeaseGranted, epoch: Epoch(5), version: 1 };
     assert_eq!(event_of(handover(), &again), None);
 }
+
+#[test]
+fn a_critical_problem_of_a_signer_is_one_alarm_without_a_key_and_one_end() {
+    use interlock_health::incident::{Incidents, Look};
+    use interlock_health::{Assessment, Kind, Problem, Severity, Subject};
+    use std::time::{Duration, Instant};
+
+    let shown = |severity, is_open| {
+        let (now, signer) = (Instant::now(), Subject::Signer(holder("alpha").signer));
+        let problem = Problem::new(severity, Kind::SignerWithoutNode, &signer, "no client asks");
+        let problems = &[Problem { lasted: Some(Duration::from_mins(1)), ..problem }];
+        let mut incidents = Incidents::take_over(Vec::new(), 0, now);
+        let keys = &Assessment::new(incidents.open().clone(), Default::default());
+        incidents.step(&Look { problems, keys, detector_wait: Duration::ZERO, now, unix_ms: Some(5) });
+
+        let of_record = |record| {
+            let fact = Fact::Alarm(Box::new(interlock_core::events::AlarmRecord { is_open, ..record }));
+            let at = LogPosition { log_index: 7, item: 0 };
+            let event =
+                Event { at, unix_ms: 9, fact, key: None, key_name: None, author: None, newest_record: None };
+            let shown = of_trail(&event, None)?;
+            assert!(shown.key_id.is_empty() && shown.text == "signer alpha: no client asks", "{shown:?}");
+            Some((shown.kind(), shown.raised_at_ms, shown.ended_at_ms))
+        };
+        incidents.records().into_iter().filter_map(of_record).collect::<Vec<_>>()
+    };
+    assert_eq!(shown(Severity::Critical, true), [(v1::EventKind::Alarm, Some(5), None)]);
+    assert_eq!(shown(Severity::Critical, false), [(v1::EventKind::AlarmOver, Some(5), Some(9))]);
+    assert_eq!(shown(Severity::Warning, true), []);
+}
