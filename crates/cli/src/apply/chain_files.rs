@@ -8,7 +8,7 @@ use crate::operator::wrong_argument;
 use interlock_command::config::ConfigFile;
 use interlock_command::error::CommandError;
 use interlock_command::signer::chain_dir;
-use interlock_signer::{KeyConfig, SignerConfig, Taken};
+use interlock_signer::{KeyConfig, KeyProtocol, SignerConfig, Taken};
 use interlock_tls::{certificates_in, owner_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -50,6 +50,10 @@ pub(crate) fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfi
         }
         let key: KeyConfig = table.clone().try_into().map_err(|error| wrong(error.message()))?;
         key.check().map_err(|error| wrong(&error.to_string()))?;
+        let is_cosigner_only = key.protocol == KeyProtocol::Cometbft && key.nodes.is_empty();
+        if is_cosigner_only && section.primary.as_deref() == Some(signer) {
+            return Err(wrong("the primary has no validator node: give it one, or correct `primary`"));
+        }
         sections.push((key, table));
     }
 

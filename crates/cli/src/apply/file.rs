@@ -98,20 +98,40 @@ impl WantedKey {
 
 /// Reads and checks the whole file.
 pub(crate) fn read(path: &Path) -> Result<Vec<WantedKey>, CliError> {
+    Ok(read_with_warnings(path)?.0)
+}
+
+/// A host without a key may be mistyped, or be left from a removed key. So it must not stop a restore.
+pub(super) fn read_with_warnings(path: &Path) -> Result<(Vec<WantedKey>, Vec<String>), CliError> {
     let (_, file) = ConfigFile::read::<KeysFile>(path).map_err(CommandError::from)?;
     let text = interlock_document::read_text(path, FILE_BYTES_MAX)
         .map_err(|error| input_file::wrong(path, &error))?;
-    file.check(&text).map_err(|problem| input_file::wrong(path, &problem))
+
+    let mut warnings = Vec::new();
+    for name in file.signer.keys() {
+        if !file.key.iter().any(|key| key.get_ref().signers.contains(name.get_ref())) {
+            warnings.push(format!(
+                "warning: {}: line {}: no key has the signer {}: correct `signers`, or remove this section",
+                path.display(),
+                line_at(&text, name.span().start),
+                name.get_ref()
+            ));
+        }
+    }
+    Ok((file.check(&text).map_err(|problem| input_file::wrong(path, &problem))?, warnings))
+}
+
+fn line_at(text: &str, offset: usize) -> usize {
+    text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1
 }
 
 impl KeysFile {
     /// Adds the keys to an empty state. So the approval rules find wrong settings and keys that are there twice, before
     /// the guard cluster gets the first change.
     pub(crate) fn check(self, text: &str) -> Result<Vec<WantedKey>, String> {
-        let line_at = |offset| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
         let mut all_hosts = BTreeMap::<String, SignerHost>::new();
         for (name, mut signer) in self.signer {
-            let line = line_at(name.span().start);
+            let line = line_at(text, name.span().start);
             let name = name.into_inner();
             let wrong = |problem: String| format!("line {line}, signer {name:?}: {problem}");
             Identity::new(&name, Role::Signer).map_err(|error| wrong(error.to_string()))?;
@@ -126,7 +146,7 @@ impl KeysFile {
 
         let mut state = empty_state();
         let check = |(index, section): (u64, Spanned<KeySection>)| {
-            let line = line_at(section.span().start);
+            let line = line_at(text, section.span().start);
             let mut section = section.into_inner();
             let name = section.name.clone();
             let wrong = |problem: &dyn std::fmt::Display| format!("line {line}, key {name:?}: {problem}");

@@ -73,7 +73,8 @@ struct StepView<'a> {
 pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
     let Some(path) = &args.file else { return print(args).await };
     reason(&args.reason)?;
-    let mut wanted = file::read(path)?;
+    let (mut wanted, warnings) = file::read_with_warnings(path)?;
+    warnings.iter().for_each(|warning| output::note(warning));
     let wrong = |problem| input_file::wrong(path, &problem);
     chain_files::check(&wanted).map_err(wrong)?;
     if args.hosts {

@@ -50,6 +50,7 @@ fn a_wrong_host_is_refused_with_its_line_and_a_remedy() {
         ("signer.c]", "signer.d]", 9, "add [signer.c]"),
         ("threshold = 2", "threshold = 4", 9, "correct `threshold`"),
         ("'jLkU", "'", 9, "`public_key`: "),
+        ("threshold = 2", "threshold = 2\nprimary = 'c'", 9, "the primary has no validator node"),
         ("on.c.", "on.d.", 9, "not for one of its signers"),
     ] {
         let error = signers(&KEYS.replace(from, to)).unwrap_err();

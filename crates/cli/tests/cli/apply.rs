@@ -77,3 +77,17 @@ fn a_keys_file_with_a_new_name_deletes_a_key_that_moved_and_names_the_files_that
     assert_eq!(scratch.names("chains"), ["manual.toml", "other.toml", "val.toml"]);
     assert_eq!(apply("43.toml").stdout, "delete chains/val.toml\n");
 }
+
+#[test]
+fn a_host_without_a_key_gets_a_warning() {
+    let scratch = Scratch::new();
+    std::fs::create_dir(scratch.path("chains")).unwrap();
+    let hosts = "[signer.alpha]\nhost = 'a.example'\n[signer.betta]\nhost = 'b.example'\n";
+    let rest = "signers = ['alpha', 'beta']\nnode = { address = 'tcp://127.0.0.1:1' }\n";
+    scratch.write("keys.toml", &format!("{hosts}{FILE}{rest}"));
+
+    let ended = scratch.run("apply keys.toml --signer alpha --chain-dir chains");
+    let warnings: Vec<&str> = ended.stderr.lines().filter(|line| line.contains("warning")).collect();
+    assert!(ended.code == 0 && warnings.len() == 1, "{ended:?}");
+    assert!(warnings[0].contains("keys.toml: line 3: no key has the signer betta"), "{ended:?}");
+}
