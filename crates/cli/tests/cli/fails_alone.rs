@@ -10,6 +10,7 @@ use interlock_testkit::wait::until;
 use serde_json::json;
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
+use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Stdio};
@@ -337,10 +338,13 @@ fn each_check_sees_the_files_as_the_user_of_the_service_does() {
 fn each_service_says_that_it_is_ready_without_the_other() {
     let mut fleet = Fleet::start();
     (fleet.signer, fleet.guard.node) = (None, None);
-    let path = fleet.guard.scratch.path("notify");
-    let socket = UnixDatagram::bind(&path).unwrap();
-    socket.set_nonblocking(true).unwrap();
-    for (role, file) in [("signer", "alpha.toml"), ("node", "node.toml")] {
+    let path = fleet.guard.scratch.path("notify").display().to_string();
+    let name = std::os::unix::net::SocketAddr::from_abstract_name(&path).unwrap();
+    for (role, file, socket, address) in [
+        ("signer", "alpha.toml", UnixDatagram::bind(&path).unwrap(), path.clone()),
+        ("node", "node.toml", UnixDatagram::bind_addr(&name).unwrap(), format!("@{path}")),
+    ] {
+        socket.set_nonblocking(true).unwrap();
         let unit = fs::read_to_string(format!("../../deploy/systemd/interlock-{role}.service")).unwrap();
         let families = unit.lines().find(|line| line.starts_with("RestrictAddressFamilies=")).unwrap();
         assert!(families.contains("AF_UNIX"), "the unit of the {role} would wait for ever");
@@ -348,7 +352,7 @@ fn each_service_says_that_it_is_ready_without_the_other() {
 
         let mut command = Command::new(env!("CARGO_BIN_EXE_interlock"));
         command.args([role, "start", "--end-with-stdin", "--config"]).arg(fleet.guard.scratch.path(file));
-        let mut service = command.env("NOTIFY_SOCKET", &path).stdin(Stdio::piped()).spawn().unwrap();
+        let mut service = command.env("NOTIFY_SOCKET", address).stdin(Stdio::piped()).spawn().unwrap();
 
         let mut message = [0; 16];
         until("the message to systemd", || socket.recv(&mut message).is_ok());
