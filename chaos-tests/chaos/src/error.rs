@@ -3,10 +3,13 @@
 use std::io;
 use std::path::PathBuf;
 
+use interlock_testkit::cluster::ClusterError;
+use interlock_testkit::cometbft::{LayoutError, NetworkError, RpcError};
 use interlock_testkit::files::FilesError;
 use interlock_testkit::history::HistoryError;
 use interlock_testkit::json::JsonError;
 use interlock_testkit::lab::LabError;
+use interlock_testkit::ports::NoFreePort;
 use interlock_testkit::process::{ProcessError, RunError};
 use interlock_testkit::stakechain::StakeChainError;
 use interlock_testkit::wait::WaitError;
@@ -47,6 +50,18 @@ pub enum ChaosError {
     Wait(#[from] WaitError),
     #[error("the SDK chain: {0}")]
     SdkChain(#[from] StakeChainError),
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// The files of a real chain.
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
+    /// A node of a real chain.
+    #[error(transparent)]
+    Node(#[from] NetworkError),
+    #[error(transparent)]
+    Rpc(#[from] RpcError),
+    #[error(transparent)]
+    Port(#[from] NoFreePort),
     /// A tap cannot be read.
     #[error(transparent)]
     Tap(#[from] HistoryError),

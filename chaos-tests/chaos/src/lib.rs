@@ -3,7 +3,7 @@
 //!
 //! A [`Scenario`] (a file, or one of the [`PRESETS`]) defines the size of the world, the faults, and the required
 //! results. [`run`] runs it and returns an [`Outcome`]. `interlock chaos run` and `cargo xtask soak` only call these
-//! functions. `docs/chaos.md` describes every field and every fault.
+//! functions. `docs/chaos.md` describes every field and every fault. [`chain`] runs the program of a real chain instead.
 //!
 //! This crate does not check a history (`interlock-checker` does), only affects processes that it started, and leaves
 //! nothing behind. All its functions block. The validators have their own threads.
@@ -11,6 +11,7 @@
 //! Invariant: missing evidence counts as a failure. A run fails if a fault could not be injected or ended, if a tap or
 //! an audit trail cannot be read, or if too little happened.
 
+pub mod chain;
 mod disk;
 mod engine;
 mod error;
@@ -37,4 +38,4 @@ pub use scenario::{
     PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Target, Task, preset,
 };
 pub use schedule::{Line, Scheduled, schedule};
-pub use standing::{Entered, enter, missing};
+pub use standing::{Entered, enter, enter_with_home, missing};

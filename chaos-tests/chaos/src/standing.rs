@@ -2,6 +2,7 @@
 //! needs no root.
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::process::{Command, ExitStatus};
 
 use interlock_testkit::lab::Standing;
@@ -11,6 +12,9 @@ use crate::error::ChaosError;
 
 /// Set for the restarted process to the ID of its parent, so that it does not restart itself endlessly.
 const INSIDE: &str = "INTERLOCK_CHAOS_INSIDE";
+/// The variables that a process in [`enter_with_home`] keeps, besides those of Interlock. Others could name the files of
+/// a real node.
+const KEPT_VARIABLES: [&str; 2] = ["PATH", "LD_LIBRARY_PATH"];
 
 /// Where this process stands.
 #[derive(Debug)]
@@ -28,6 +32,10 @@ pub fn missing() -> Option<String> {
     if let Err(error) = tun {
         return Some(format!("/dev/net/tun: {error}; the private network of the run needs it"));
     }
+    missing_namespaces()
+}
+
+fn missing_namespaces() -> Option<String> {
     let probe = namespaces().arg("true").output();
     match probe {
         Err(error) => Some(format!("unshare (util-linux): {error}")),
@@ -57,12 +65,31 @@ fn namespaces() -> Command {
 /// # Errors
 /// If it cannot be started. Refusals by the system appear in the exit status and on standard error.
 pub fn enter(arguments: &[OsString]) -> Result<Entered, ChaosError> {
+    enter_with(namespaces(), arguments)
+}
+
+/// Like [`enter`], with this home directory and almost no other variable.
+///
+/// # Errors
+/// Also if the system allows no namespaces.
+pub fn enter_with_home(arguments: &[OsString], home: &Path) -> Result<Entered, ChaosError> {
+    if let Some(reason) = missing_namespaces() {
+        return Err(ChaosError::Other(reason));
+    }
+    let is_kept = |name: &str| KEPT_VARIABLES.contains(&name) || name.starts_with("INTERLOCK_CHAOS_");
+    let kept = std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_kept));
+
+    let mut command = namespaces();
+    command.env_clear().envs(kept).env("HOME", home);
+    enter_with(command, arguments)
+}
+
+fn enter_with(mut command: Command, arguments: &[OsString]) -> Result<Entered, ChaosError> {
     if let Ok(parent) = std::env::var(INSIDE) {
         end_with_parent(&parent)?;
         return Ok(Entered::Inside);
     }
     let program = std::env::current_exe().map_err(ChaosError::Unshare)?;
-    let mut command = namespaces();
     let status = command
         .arg(program)
         .args(arguments)

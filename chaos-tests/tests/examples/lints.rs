@@ -46,6 +46,7 @@ fn scripts_are_linted() {
         output_in("", Command::new("shellcheck").args(["curl/sign", "local-cluster"]));
         let scripts = ["common.sh", "cluster.sh", "machine.sh", "key.sh", "certificates.sh", "restore.sh"];
         output_in("../crates/cli/src/script", Command::new("shellcheck").args(scripts));
+        output_in("../chaos-tests/testkit/src/cometbft", Command::new("shellcheck").arg("genesis.sh"));
     }
 }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use interlock_testkit::cometbft::{GUARDED_NODES, Layout, Network, PLAIN_NODES, Rpc};
+use interlock_testkit::cometbft::{Layout, Network, PLAIN_NODES, Rpc};
 use interlock_testkit::history::{conflicts, read_tap};
 use interlock_testkit::horcrux::{self, HorcruxHome, HorcruxPlan};
 use interlock_testkit::ports::free_port;
@@ -17,7 +17,7 @@ use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::tools;
 use interlock_testkit::wait::{Seen, wait_until};
 
-use super::{Options, Progress, ledger};
+use super::Progress;
 use crate::{Outcome, workspace_root};
 
 const MACHINES: [&str; 3] = ["alpha", "beta", "gamma"];
@@ -36,19 +36,11 @@ struct Move<'a> {
     observer: Rpc,
 }
 
-pub(super) fn story(
-    progress: &Progress,
-    interlock: &Path,
-    node: &Path,
-    directory: &Path,
-    _: &Options,
-) -> Outcome<()> {
+pub(super) fn story(progress: &Progress, interlock: &Path, node: &Path, directory: &Path) -> Outcome<()> {
     progress.say("installing Horcrux (minutes the first time)");
     let mut world = Move::create(interlock, node, directory)?;
     let mut cosigners = world.start_horcrux()?;
-    for name in GUARDED_NODES.into_iter().chain(PLAIN_NODES) {
-        world.network.start(name)?;
-    }
+    world.network.start_stopped()?;
     world.wait_until_signed("Horcrux")?;
     progress.say("Horcrux signs; installing Interlock beside it");
     let _guard_nodes = world.prepare()?;
@@ -234,7 +226,7 @@ impl<'a> Move<'a> {
             return Err("the taps are empty".into());
         };
         let (before, after) = (theirs.range(..first).count(), theirs.range(last + 1..).count());
-        let (conflicts, evidence) = (conflicts(&entries).len(), ledger::evidence(&self.network)?.len());
+        let (conflicts, evidence) = (conflicts(&entries).len(), self.network.evidence()?.len());
         let both = theirs.range(first..=last).count();
         let line = serde_json::json!({
             "horcrux_before": before, "interlock": ours.len(), "horcrux_after": after, "both": both,

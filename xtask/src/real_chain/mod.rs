@@ -1,24 +1,23 @@
-//! `cargo xtask real-chain`: a real CometBFT network signs with Interlock, while faults affect the holder of the lease.
+//! `cargo xtask real-chain`: builds the program of a chain, and gives it to `interlock chaos chain`.
 //!
-//! It prints one JSON line, and fails if any value in it is not good enough. Everything is checked on the chain and in
-//! the taps. A signature on the chain that is missing in all taps is also a failure.
+//! Three stories need more than that command has. They use its parts.
 
-mod faults;
 mod horcrux;
-mod ledger;
-mod report;
 mod slow;
-mod world;
+mod upgrade;
 
-use std::path::Path;
-use std::time::{Duration, Instant};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Instant;
 
-use interlock_testkit::cometbft;
+use interlock_chaos::chain::{self, Finding, Plan, World};
+use interlock_testkit::cometbft::{self, Layout};
 use interlock_testkit::program::{self, Profile};
 
-use crate::{Outcome, go, upgrade, workspace_root};
-use faults::{FAULTS, Fault, SHORT, SPLIT, UPGRADE};
-use world::World;
+use crate::{Outcome, go, workspace_root};
+
+/// Both nodes propose, and the lease moves in both ways.
+const SHORT: &str = "proposals,holder-killed";
 
 /// How it is run.
 #[derive(Debug, clap::Args)]
@@ -26,149 +25,123 @@ pub(crate) struct Options {
     /// Use programs built for measurements, not those of the tests
     #[arg(long)]
     release: bool,
-    /// Minutes with random faults. Default: each fault of the normal run happens once
-    #[arg(long, value_name = "M", value_parser = clap::value_parser!(u64).range(1..))]
-    minutes: Option<u64>,
-    /// Seed of the random faults
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    faults_seed: u64,
     /// Version of the nodes, with an Ed25519 key. Default: nodes of 0.38 with vote extensions, and a secp256k1 key
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", group = "nodes")]
     cometbft: Option<String>,
     /// Nodes of Polygon's fork, with its keys and its second vote extension
-    #[arg(long, conflicts_with_all = ["cometbft", "split", "slow", "upgrade_from"])]
+    #[arg(long, group = "nodes", conflicts_with = "split")]
     polygon: bool,
-    /// Split the key over three machines. Each is killed once, a vote is asked twice, and new shares replace a machine
-    #[arg(long)]
+    /// Nodes of `xtask/stakechain`, a chain of the Cosmos SDK
+    #[arg(long, group = "nodes")]
+    sdk: bool,
+    /// Split the key over three machines
+    #[arg(long, conflicts_with_all = ["from_horcrux", "upgrade_from", "slow"])]
     split: bool,
-    /// Instead of faults: the key moves from a cluster of Horcrux to Interlock, and back
-    #[arg(long, requires = "cometbft", conflicts_with_all = ["split", "minutes"])]
-    from_horcrux: bool,
-    /// Only two faults
-    #[arg(long = "short", conflicts_with_all = ["split", "minutes", "from_horcrux"])]
+    /// Only these steps of the command
+    #[arg(long, value_name = "STEPS", group = "story")]
+    only: Option<String>,
+    /// Only two steps
+    #[arg(long = "short", group = "story")]
     is_short: bool,
-    /// Start with the program of this commit, and do one step of a rolling upgrade before each fault
-    #[arg(long, value_name = "COMMIT", conflicts_with_all = ["split", "minutes", "from_horcrux", "is_short"])]
+    /// Instead of the command: the key moves from a cluster of Horcrux to Interlock, and back
+    #[arg(long, requires = "cometbft", group = "story")]
+    from_horcrux: bool,
+    /// Instead of the command: start with the program of this commit, and do one step of an upgrade before each fault
+    #[arg(long, value_name = "COMMIT", group = "story")]
     upgrade_from: Option<String>,
-    /// Instead of faults: the holder's votes miss the commits, then its disk is slow. Needs strace and root
-    #[arg(long, conflicts_with_all = ["cometbft", "split", "minutes", "is_short", "upgrade_from"])]
+    /// Instead of the command: the holder's votes miss the commits, then its disk is slow. Needs strace and root
+    #[arg(long, group = "story", conflicts_with = "nodes")]
     slow: bool,
 }
 
 /// Runs everything from scratch. The directory with all logs is removed after a success. After a failure, its path is
 /// printed.
 pub(crate) fn run(options: &Options) -> Outcome<()> {
-    let target = workspace_root().join("target");
-    let started = Instant::now();
+    let progress = Progress(Instant::now());
     let profile = if options.release { Profile::Release } else { Profile::Dev };
     let interlock = program::build("interlock", profile)?;
-    let named = options.cometbft.as_ref().map(|version| format!("v{}", version.trim_start_matches('v')));
-    let built = if options.polygon { "polygon" } else { cometbft::VERSION };
-    let version = named.as_deref().unwrap_or(built);
-    let progress = Progress { started, version };
-    progress.say("installing CometBFT (minutes the first time)");
-    let node = match &named {
-        Some(version) => cometbft::install(&target.join("chains"), version)?,
-        None if options.polygon => {
-            let node = target.join("chains/polygon");
-            go::build("polygon", &node)?;
-            node
-        }
-        None => {
-            let key = if options.split { "-ed25519" } else { "" };
-            let extensions = if options.slow { "-oracle" } else { "" };
-            let node = target.join(format!("chains/cometbft-with-extensions{key}{extensions}"));
-            go::build("cometbft", &node)?;
-            node
-        }
+    progress.say("building the chain (minutes the first time)");
+    let version = options.cometbft.as_deref().map(|version| version.trim_start_matches('v'));
+    let plan = Plan {
+        interlock,
+        program: build_node(version, options)?,
+        genesis: None,
+        directory: workspace_root().join("target/real-chain").join(std::process::id().to_string()),
+        is_split: options.split,
+        // 0.40 and later 0.4x versions.
+        has_noise: version.is_some_and(|version| version.starts_with("0.4")),
     };
-    let kind = if options.from_horcrux {
-        "-horcrux"
-    } else if options.split {
-        "-split"
-    } else {
-        ""
-    };
-    let directory = target.join("real-chain").join(format!("{}-{version}{kind}", std::process::id()));
-    let story = if options.from_horcrux {
-        horcrux::story
+    if plan.directory.exists() {
+        std::fs::remove_dir_all(&plan.directory)?;
+    }
+
+    let ended = if options.from_horcrux {
+        horcrux::story(&progress, &plan.interlock, &plan.program, &plan.directory)
     } else if options.slow {
-        slow::story
+        slow::story(&progress, &plan)
+    } else if let Some(commit) = &options.upgrade_from {
+        upgrade::story(&progress, &plan, commit)
     } else {
-        story
+        run_command(&plan, options.only.as_deref().or(options.is_short.then_some(SHORT)))
     };
-    match story(&progress, &interlock, &node, &directory, options) {
-        Ok(()) => Ok(std::fs::remove_dir_all(&directory)?),
-        Err(error) => Err(format!("{error}\nlogs and state are kept in {}", directory.display()).into()),
+    match ended {
+        Ok(()) => Ok(std::fs::remove_dir_all(&plan.directory)?),
+        Err(error) => Err(format!("{error}\nlogs and state are kept in {}", plan.directory.display()).into()),
     }
 }
 
-fn story(
-    progress: &Progress,
-    interlock: &Path,
-    node: &Path,
-    directory: &Path,
-    options: &Options,
-) -> Outcome<()> {
-    progress.say("three guard nodes and their signers, four validators on five nodes");
-    // 0.40 and later 0.4x versions.
-    let noise = progress.version.starts_with("v0.4");
-    let older =
-        options.upgrade_from.as_deref().map(|commit| upgrade::older(commit, Profile::Dev)).transpose()?;
-    let mut world = World::start(older.as_deref().unwrap_or(interlock), node, directory, noise, options)?;
-    let mut recoveries = Vec::new();
-    let mut struck_faults = 0;
-    for fault in faults_of(options) {
-        if older.is_some() {
-            world.wait_until_healthy()?;
-            progress.say(&world.upgrade(struck_faults, interlock)?);
-        }
-        struck_faults += 1;
-        let healthy = world.wait_until_healthy()?;
-        progress.say(&format!("{healthy}; next: {}", fault.cause()));
-        let struck = faults::strike(fault, &mut world, &healthy)?;
-        let recovery = faults::await_recovery(&mut world, struck)?;
-        progress.say(&format!("{} signs on after {} ms", recovery.signer, recovery.gap_ms));
-        faults::mend(&mut world, &recovery)?;
-        recoveries.push(recovery);
+fn build_node(version: Option<&str>, options: &Options) -> Outcome<PathBuf> {
+    let chains = workspace_root().join("target/chains");
+    if let Some(version) = version {
+        return Ok(cometbft::install(&chains, &format!("v{version}"))?);
     }
-    let healthy = world.wait_until_healthy()?;
-    progress.say(&format!("{healthy}; reading the whole chain and all taps"));
-    let ledger = ledger::read(&world)?;
-    let report = report::Report::new(progress.version, &ledger, &recoveries, struck_faults)?;
-    println!("{}", serde_json::to_string(&report)?);
-    progress.say("done");
-    report.verdict(&ledger)
-}
+    if options.sdk {
+        return go::stakechain(None);
+    }
 
-/// The faults in order.
-fn faults_of(options: &Options) -> Box<dyn Iterator<Item = Fault>> {
-    let Some(minutes) = options.minutes else {
-        let faults: &[Fault] = if options.split {
-            &SPLIT
-        } else if options.is_short {
-            &SHORT
-        } else if options.upgrade_from.is_some() {
-            &UPGRADE
-        } else {
-            &FAULTS
-        };
-        return Box::new(faults.iter().copied());
+    // The name of the program selects its key type and its vote extensions.
+    let (folder, name) = match options {
+        Options { polygon: true, .. } => ("polygon", "polygon"),
+        Options { split: true, .. } => ("cometbft", "cometbft-with-extensions-ed25519"),
+        Options { slow: true, .. } => ("cometbft", "cometbft-with-extensions-oracle"),
+        _ => ("cometbft", "cometbft-with-extensions"),
     };
-    let seed = options.faults_seed;
-    eprintln!("faults are drawn with seed {seed} for {minutes} minutes");
-    let until = Instant::now() + Duration::from_secs(60 * minutes);
-    Box::new(faults::drawn(seed).take_while(move |_| Instant::now() < until))
+    let node = chains.join(name);
+    go::build(folder, &node)?;
+    Ok(node)
 }
 
-/// Prints the progress with the seconds since the start.
-struct Progress<'a> {
-    started: Instant,
-    version: &'a str,
+fn run_command(plan: &Plan, only: Option<&str>) -> Outcome<()> {
+    let mut command = Command::new(&plan.interlock);
+    command.args(["chaos", "chain", "--report"]).arg(&plan.directory).arg(&plan.program);
+    command.args(only.map(|steps| format!("--only={steps}")));
+    command.args(plan.is_split.then_some("--split")).args(plan.has_noise.then_some("--noise"));
+
+    let status = command.status()?;
+    if status.success() { Ok(()) } else { Err(format!("`interlock chaos chain` failed ({status})").into()) }
 }
 
-impl Progress<'_> {
+/// Starts the chain, and moves its validator in.
+fn start(progress: &Progress, plan: &Plan, layout: Layout) -> Outcome<World> {
+    let mut world = World::create(plan, chain::start_chain(layout)?)?;
+    progress.require(&chain::move_in(&mut world))?;
+    Ok(world)
+}
+
+/// Prints the progress with the seconds since this start.
+struct Progress(Instant);
+
+impl Progress {
     fn say(&self, text: &str) {
-        eprintln!("[{:>6.1} s] {}: {text}", self.started.elapsed().as_secs_f64(), self.version);
+        eprintln!("[{:>6.1} s] {text}", self.0.elapsed().as_secs_f64());
+    }
+
+    fn require(&self, finding: &Finding) -> Outcome<()> {
+        let text = format!("{} {}: {}", finding.step, finding.result, finding.text);
+        if !finding.is_good() {
+            return Err(text.into());
+        }
+        self.say(&text);
+        Ok(())
     }
 }

@@ -2,17 +2,15 @@
 //!
 //! Each node has its own vote extensions. Otherwise, the standby's node would also send the holder's precommits.
 
-use std::path::Path;
 use std::time::Duration;
 
+use interlock_chaos::chain::{self, Plan, World, node_of};
 use interlock_testkit::cluster::KEY_NAME;
-use interlock_testkit::cometbft::{Layout, NodeHome, set_value};
-use interlock_testkit::wait::{Seen, wait_until};
+use interlock_testkit::cometbft::{NodeHome, set_value};
 use serde::Serialize;
 use serde_json::json;
 
-use super::world::{World, node_of};
-use super::{Options, Progress, ledger};
+use super::Progress;
 use crate::Outcome;
 use crate::bench::slow_syncs;
 
@@ -22,7 +20,8 @@ const GOSSIP_PAUSE: &str = "peer_gossip_sleep_duration";
 const HEIGHTS_UNTIL_MOVED: u64 = 20;
 /// After the failover, this many commits must all have our vote, while the fault lasts.
 const HEIGHTS_AFTER: u64 = 15;
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// A restarted node needs some heights to settle.
+const QUIET_BLOCKS: u64 = 8;
 
 #[derive(Debug, Serialize)]
 struct Failover {
@@ -30,27 +29,17 @@ struct Failover {
     missed_heights: usize,
 }
 
-/// Sets blocks of about one second.
-pub(super) fn configure(layout: &Layout) -> Outcome<()> {
+pub(super) fn story(progress: &Progress, plan: &Plan) -> Outcome<()> {
+    let layout = chain::create_homes(plan)?;
     for home in layout.homes() {
+        // Blocks of about one second.
         set_time(home, "timeout_commit", "700ms")?;
     }
-    Ok(())
-}
-
-pub(super) fn story(
-    progress: &Progress,
-    interlock: &Path,
-    node: &Path,
-    directory: &Path,
-    options: &Options,
-) -> Outcome<()> {
-    let mut world = World::start(interlock, node, directory, false, options)?;
+    let mut world = super::start(progress, plan, layout)?;
     let failovers = [votes_not_included(progress, &mut world)?, slow_disk(progress, &mut world)?];
 
-    println!("{}", json!({"cometbft": progress.version, "failovers": failovers}));
-    let problems = ledger::read(&world)?.problems();
-    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n").into()) }
+    println!("{}", json!({"failovers": failovers}));
+    progress.require(&chain::judge(&world))
 }
 
 /// The restart of the holder's node would move the lease. So the standby's node gets the fault, and then the lease.
@@ -69,8 +58,6 @@ fn votes_not_included(progress: &Progress, world: &mut World) -> Outcome<Failove
 }
 
 fn slow_disk(progress: &Progress, world: &mut World) -> Outcome<Failover> {
-    // The second wait gives the restarted node some heights to settle.
-    world.wait_until_healthy()?;
     let healthy = world.wait_until_healthy()?;
     progress.say(&format!("{healthy}; next: each sync of the holder takes {SYNC_DELAY:?}"));
     let log = world.cluster.log("strace");
@@ -81,22 +68,16 @@ fn slow_disk(progress: &Progress, world: &mut World) -> Outcome<Failover> {
 }
 
 /// Waits for the lease of `epoch`, whose reason must start with `expected`. It must then stay, and miss no block.
-fn await_failover(world: &World, fault_height: u64, epoch: u64, expected: &str) -> Outcome<Failover> {
+fn await_failover(world: &mut World, fault_height: u64, epoch: u64, expected: &str) -> Outcome<Failover> {
     let mut height = fault_height;
     while world.cluster.key()?.epoch < epoch && height < fault_height + HEIGHTS_UNTIL_MOVED {
-        height = await_block_after(world, height)?;
+        height = world.wait_for_blocks(1)?;
     }
     // The height after the newest block may have begun under the old holder.
     let moved_height = height + 1;
-    let last_height = moved_height + HEIGHTS_AFTER;
-    await_block_after(world, last_height)?;
+    let end = world.wait_for_blocks(HEIGHTS_AFTER + 2)?;
 
-    let mut missed = Vec::new();
-    for height in fault_height..=last_height {
-        if !world.is_on_chain(height)? {
-            missed.push(height);
-        }
-    }
+    let missed = world.missed(fault_height..end)?;
     let reason = world.cluster.automatic_reasons()?.pop().unwrap_or_default();
     let found = world.cluster.key()?.epoch;
     if found != epoch || !reason.starts_with(expected) {
@@ -111,19 +92,14 @@ fn await_failover(world: &World, fault_height: u64, epoch: u64, expected: &str) 
     Ok(Failover { reason, missed_heights: missed.len() })
 }
 
-fn await_block_after(world: &World, height: u64) -> Outcome<u64> {
-    let observer = world.observer()?;
-    Ok(wait_until(&format!("a block after height {height}"), TIMEOUT, || match observer.status() {
-        Ok(status) if status.height > height => Seen::Done(status.height),
-        other => Seen::Pending(format!("{other:?}")),
-    })?)
-}
-
 fn restart_node(world: &mut World, signer: &str, gossip_pause: &str) -> Outcome<()> {
     let node = node_of(signer);
     world.network.kill(node)?;
     set_time(world.network.layout().home(node)?, GOSSIP_PAUSE, gossip_pause)?;
-    Ok(world.network.start(node)?)
+    world.network.start(node)?;
+    world.wait_until_healthy()?;
+    world.wait_for_blocks(QUIET_BLOCKS)?;
+    Ok(())
 }
 
 fn set_time(home: &NodeHome, setting: &str, time: &str) -> Outcome<()> {

@@ -34,6 +34,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/processes slow::long::", Tier::Full, CLUSTER),
     ("testkit/plain_network ", Tier::Full, MACHINE),
     ("lease/outside ", Tier::Full, MACHINE),
+    ("cli/cli chaos_chain::a_node_", Tier::Full, MACHINE),
     ("cli/table all_cells::", Tier::Full, BUSY),
     ("cli/agent systemd::each_shipped", Tier::Quick, LIGHT),
     ("cli/agent systemd::an_idle", Tier::Full, MACHINE),

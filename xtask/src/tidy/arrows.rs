@@ -130,7 +130,7 @@ const ARROWS: [Arrow; 41] = [
     arrow(BEACON, &[CORE, MESSAGES], &[TESTKIT]),
     // The crates that judge the product must not share code with it.
     arrow(CHECKER, &[], &[]),
-    arrow(CHAOS, &[CHECKER, NODE, CORE, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
+    arrow(CHAOS, &[CHECKER, NODE, CORE, MESSAGES, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
     arrow(BENCH, &[CORE, PROTO, CLIENT, HTTP], &[]),
     // It runs beside the keys: no guard node, agent or toy chain.
     arrow(COMMAND, &[CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, CLIENT, SIGNER, TELEMETRY, TLS], &[]),
@@ -165,7 +165,7 @@ const ARROWS: [Arrow; 41] = [
         ],
         &[],
     ),
-    arrow("xtask", &[TESTKIT, BEACON, PRIVVAL, TOYCHAIN], &[]),
+    arrow("xtask", &[TESTKIT, CHAOS, BEACON, PRIVVAL, TOYCHAIN], &[]),
     arrow("xtask-launcher", &[], &[]),
     arrow(DEMO, &[CLI, HOST, LEASE], &[]),
 ];

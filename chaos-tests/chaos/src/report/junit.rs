@@ -115,7 +115,7 @@ fn properties(outcome: &Outcome, text: &mut String) {
     text.push_str("    </properties>\n");
 }
 
-fn seconds(ms: u64) -> String {
+pub(super) fn seconds(ms: u64) -> String {
     format!("{}.{:03}", ms / 1_000, ms % 1_000)
 }
 

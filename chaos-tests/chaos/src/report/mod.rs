@@ -6,6 +6,7 @@
 //! Only `escape` escapes it, at the place where it is written.
 
 mod bins;
+mod chain;
 mod escape;
 mod figures;
 mod junit;
@@ -17,6 +18,7 @@ pub use junit::junit;
 pub use page::page;
 
 use crate::Outcome;
+use crate::chain::ChainOutcome;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -32,10 +34,26 @@ pub struct WriteError {
 /// # Errors
 /// Names the file that could not be written.
 pub fn write(directory: &Path, outcome: &Outcome) -> Result<(), WriteError> {
+    write_files(directory, outcome, junit(outcome), page(outcome))
+}
+
+/// The same for a run with the program of a chain.
+///
+/// # Errors
+/// Names the file that could not be written.
+pub fn write_chain(directory: &Path, outcome: &ChainOutcome) -> Result<(), WriteError> {
+    write_files(directory, outcome, chain::junit(outcome), chain::page(outcome))
+}
+
+fn write_files(
+    directory: &Path,
+    outcome: &impl serde::Serialize,
+    junit: String,
+    page: String,
+) -> Result<(), WriteError> {
     let result = serde_json::to_string_pretty(outcome)
         .expect("an outcome has text keys and finite numbers, which JSON can hold");
-    let files =
-        [("result.json", result + "\n"), ("junit.xml", junit(outcome)), ("report.html", page(outcome))];
+    let files = [("result.json", result + "\n"), ("junit.xml", junit), ("report.html", page)];
     for (name, text) in files {
         let path = directory.join(name);
         std::fs::write(&path, text).map_err(|source| WriteError { path, source })?;

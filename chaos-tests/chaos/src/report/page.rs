@@ -8,7 +8,7 @@ use crate::{Outcome, Verdict};
 const STYLE: &str = include_str!("style.css");
 
 /// The CSS class, the title and the meaning of a verdict.
-fn verdict(verdict: Verdict) -> (&'static str, &'static str, &'static str) {
+pub(super) fn verdict(verdict: Verdict) -> (&'static str, &'static str, &'static str) {
     match verdict {
         Verdict::Good => ("good", "SAFE AND LIVE", "No safety violation. Every key signed again in time."),
         Verdict::Unsafe => ("unsafe", "UNSAFE", "A safety violation happened."),
@@ -32,9 +32,7 @@ pub fn page(outcome: &Outcome) -> String {
     let world = &outcome.world;
     let measured =
         outcome.rtt.measured_ms.map_or_else(String::new, |ms| format!(" ({ms:.1} ms as measured)"));
-    let mut html = String::from("<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/>");
-    html += "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>";
-    html += &format!("<title>{title}</title>\n<style>\n{STYLE}</style></head><body>\n");
+    let mut html = head(&title);
     html += &format!("<header><span class=\"verdict {class}\">{name}</span>");
     html += &format!("<h1>{}</h1><p>{}</p>", escape(&outcome.scenario), escape(&outcome.about));
     html += &format!(
@@ -60,6 +58,13 @@ pub fn page(outcome: &Outcome) -> String {
     html += &again(outcome);
     html += &format!("<footer>{}</footer>\n</body></html>\n", escape(&outcome.program));
     html
+}
+
+/// Everything before the content. `title` is escaped.
+pub(super) fn head(title: &str) -> String {
+    let mut html = String::from("<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\"/>");
+    html += "<meta name=\"viewport\" content=\"width=device-width, initial-scale=1\"/>";
+    html + &format!("<title>{title}</title>\n<style>\n{STYLE}</style></head><body>\n")
 }
 
 fn again(outcome: &Outcome) -> String {

@@ -202,7 +202,12 @@ impl Cluster {
 
     /// Adds the key if there is one, then enrolls and starts all signers.
     pub fn start_signers(&mut self) -> Result<(), ClusterError> {
-        self.add_key()?;
+        self.start_signers_with_history(&["--never-signed"])
+    }
+
+    /// The same for a key that has signed. `history` are the options of `key add` that say what.
+    pub fn start_signers_with_history(&mut self, history: &[&str]) -> Result<(), ClusterError> {
+        self.add_key(history)?;
         for name in self.priority.clone() {
             self.enroll_signer(&name)?;
             self.start_signer(&name)?;
@@ -271,6 +276,24 @@ impl Cluster {
         Ok(())
     }
 
+    /// Starts each process that was killed, and heals all links.
+    pub fn repair(&mut self) -> Result<(), ClusterError> {
+        for node in self.nodes.values_mut().filter(|node| node.process.is_none()) {
+            node.process = Some(node.spec.start()?);
+        }
+        for signer in self.signers.values_mut() {
+            signer.links.iter().for_each(Link::heal);
+            if signer.process.is_none() {
+                signer.process = Some(signer.spec.start()?);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn signer_config(&self, signer: &str) -> Result<&Path, ClusterError> {
+        Ok(&self.signer(signer)?.config)
+    }
+
     /// The file in which a signer records its signatures.
     pub fn tap(&self, signer: &str) -> Result<&Path, ClusterError> {
         Ok(&self.signer(signer)?.tap)
@@ -335,10 +358,11 @@ impl Cluster {
         Ok(found?)
     }
 
-    fn add_key(&self) -> Result<(), ClusterError> {
+    fn add_key(&self, history: &[&str]) -> Result<(), ClusterError> {
         let Some(key) = &self.key else { return Ok(()) };
         let mut arguments = vec!["key", "add", "--name", KEY_NAME, "--chain-id", &key.chain_id];
-        arguments.extend(["--public-key", &key.public_key_base64, "--never-signed"]);
+        arguments.extend(["--public-key", &key.public_key_base64]);
+        arguments.extend(history);
         for signer in &self.priority {
             arguments.extend(["--signer", signer]);
         }
@@ -367,7 +391,7 @@ impl Cluster {
         Ok(run_to_end(&mut command)?)
     }
 
-    fn operate_json(&self, arguments: &[&str]) -> Result<serde_json::Value, ClusterError> {
+    pub fn operate_json(&self, arguments: &[&str]) -> Result<serde_json::Value, ClusterError> {
         let printed = self.operate(arguments)?;
         serde_json::from_str(&printed)
             .map_err(|source| ClusterError::NotJson { command: arguments.join(" "), source })

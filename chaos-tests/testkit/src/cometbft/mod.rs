@@ -13,7 +13,8 @@ mod votes;
 pub use config::{ConfigError, set_value};
 pub use install::{VERSION, go_is_there, install};
 pub use network::{
-    GUARDED_NODES, Identity, Layout, LayoutError, Network, NetworkError, NodeHome, PLAIN_NODES,
+    GENESIS_SCRIPT, GUARDED_NODES, Identity, Layout, LayoutError, Network, NetworkError, NodeHome,
+    PLAIN_NODES,
 };
-pub use rpc::{CommitVote, Rpc, RpcError, SigningInfo, Status, VoteFlag};
+pub use rpc::{CommitVote, Program, Rpc, RpcError, SigningInfo, Status, VoteFlag};
 pub use votes::{SeenVote, VoteLog};

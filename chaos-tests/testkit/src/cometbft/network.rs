@@ -12,8 +12,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::Value;
 
-use super::config::{ConfigError, set_value};
-use super::rpc::Rpc;
+use super::config::{ConfigError, move_ports, set_value};
+use super::rpc::{Rpc, RpcError};
 use crate::json::{self, JsonError};
 use crate::ports::{NoFreePort, free_port};
 use crate::process::{Process, ProcessError, ProcessSpec, RunError, run_to_end};
@@ -24,15 +24,12 @@ pub const GUARDED_NODES: [&str; 2] = ["node0a", "node0b"];
 /// The validators that sign with their own key files.
 pub const PLAIN_NODES: [&str; 3] = ["node1", "node2", "node3"];
 
-/// Consensus timeouts. They are short enough for a test, with the proportions of a real chain (about two blocks per
-/// second).
-const TIMEOUTS: [(&str, &str); 5] = [
-    ("timeout_propose", "\"600ms\""),
-    ("timeout_prevote", "\"200ms\""),
-    ("timeout_precommit", "\"200ms\""),
-    ("timeout_commit", "\"300ms\""),
-    ("peer_gossip_sleep_duration", "\"25ms\""),
-];
+/// Writes the homes of a network, with the commands of CometBFT or of the Cosmos SDK.
+pub const GENESIS_SCRIPT: &str = include_str!("genesis.sh");
+
+const KEY_FILE: &str = "config/priv_validator_key.json";
+/// The key of the node that is no validator. No other node accepts its signatures.
+const UNUSED_KEY: &str = "unused_key.json";
 
 #[derive(Debug, thiserror::Error)]
 pub enum LayoutError {
@@ -54,6 +51,8 @@ pub enum LayoutError {
     /// A key file has no key of a known type.
     #[error("{0} holds no ed25519 or secp256k1 public key")]
     Key(PathBuf),
+    #[error(transparent)]
+    Node(#[from] NetworkError),
 }
 
 /// A node could not be started or killed.
@@ -98,7 +97,9 @@ pub struct Layout {
     pub identity: Identity,
     pub chain_id: String,
     program: PathBuf,
-    logs: PathBuf,
+    /// Further options of `start`.
+    options: Vec<String>,
+    directory: PathBuf,
     homes: BTreeMap<String, NodeHome>,
 }
 
@@ -122,34 +123,66 @@ impl Layout {
         directory: &Path,
         signer_addresses: [Option<String>; 2],
     ) -> Result<Self, LayoutError> {
-        let logs = directory.join("logs");
-        std::fs::create_dir_all(&logs).map_err(file_error(&logs))?;
-        let mut testnet = Command::new(program);
-        testnet.args(["testnet", "--v", "4", "--n", "1", "--o"]).arg(directory);
-        run_to_end(&mut testnet)?;
-        let identity = take_identity(directory)?;
-        let chain_id = chain_id(directory)?;
-        let [first, second] = GUARDED_NODES;
-        let [first_address, second_address] = signer_addresses;
-        let mut homes = BTreeMap::new();
-        let guarded = [(first, "node0", first_address), (second, "node4", second_address)];
-        let plain = PLAIN_NODES.map(|name| (name, name, None));
-        for (name, folder, signer_address) in guarded.into_iter().chain(plain) {
-            homes.insert(name.to_owned(), home(directory, name, folder, signer_address)?);
+        std::fs::create_dir_all(directory).map_err(file_error(directory))?;
+        run_to_end(Command::new("sh").args(["-c", GENESIS_SCRIPT, "sh"]).arg(program).arg(directory))?;
+        let mut layout = Self::of_homes(program, directory)?;
+        for (name, address) in GUARDED_NODES.into_iter().zip(signer_addresses) {
+            layout.set_signer(name, address)?;
         }
-        let layout = Self { identity, chain_id, program: program.to_owned(), logs, homes };
+        Ok(layout)
+    }
+
+    /// Connects the homes that a script like [`GENESIS_SCRIPT`] has written. No node has the key of validator 0.
+    pub fn of_homes(program: &Path, directory: &Path) -> Result<Self, LayoutError> {
+        let identity = take_identity(directory)?;
+        let genesis = read_json(&directory.join("node0/config/genesis.json"))?;
+        let chain_id = json::text(&genesis, "/chain_id")?.to_owned();
+        let options = read(&directory.join("options"))?;
+        let options = options.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect();
+
+        let mut homes = BTreeMap::new();
+        let guarded = [(GUARDED_NODES[0], "node0"), (GUARDED_NODES[1], "node4")];
+        for (name, folder) in guarded.into_iter().chain(PLAIN_NODES.map(|name| (name, name))) {
+            homes.insert(name.to_owned(), home(directory, name, folder)?);
+        }
+        let program = program.to_owned();
+        let layout = Self { identity, chain_id, program, options, directory: directory.to_owned(), homes };
         layout.configure()?;
+        layout.take_key_from(GUARDED_NODES[0])?;
         Ok(layout)
     }
 
     /// Copies the key file of validator 0 into the homes of `nodes`, which then sign without Interlock. One node gives
     /// a network for comparisons, and two give a network with double signs.
     pub fn with_key_on(self, nodes: &[&str]) -> Result<Self, LayoutError> {
-        for name in nodes {
-            let target = self.homes[*name].directory.join("config/priv_validator_key.json");
-            std::fs::copy(&self.identity.key_file, &target).map_err(file_error(&target))?;
-        }
+        nodes.iter().try_for_each(|name| self.give_key_to(name))?;
         Ok(self)
+    }
+
+    pub fn give_key_to(&self, name: &str) -> Result<(), LayoutError> {
+        copy(&self.identity.key_file, &self.home(name)?.directory.join(KEY_FILE))
+    }
+
+    /// The node gets an unused key instead.
+    pub fn take_key_from(&self, name: &str) -> Result<(), LayoutError> {
+        copy(&self.directory.join(UNUSED_KEY), &self.home(name)?.directory.join(KEY_FILE))
+    }
+
+    /// From its next start on, the node waits for a signer at this address. With `None`, it uses its key file.
+    pub fn set_signer(&mut self, name: &str, address: Option<String>) -> Result<(), LayoutError> {
+        let home = self.homes.get_mut(name).ok_or_else(|| NetworkError::UnknownNode(name.to_owned()))?;
+        let path = home.directory.join("config/config.toml");
+        let text = read(&path)?;
+        let value = format!("{:?}", address.as_deref().unwrap_or_default());
+        // Sei has a section for it.
+        let changed = set_value(&text, "priv-validator", "laddr", &value)
+            .or_else(|_| set_value(&text, "", "priv_validator_laddr", &value))?;
+        home.signer_address = address;
+        std::fs::write(&path, changed).map_err(file_error(&path))
+    }
+
+    pub fn genesis(&self) -> Result<Value, LayoutError> {
+        read_json(&self.home(PLAIN_NODES[0])?.directory.join("config/genesis.json"))
     }
 
     pub fn home(&self, name: &str) -> Result<&NodeHome, NetworkError> {
@@ -163,8 +196,7 @@ impl Layout {
     fn configure(&self) -> Result<(), LayoutError> {
         let mut peers = BTreeMap::new();
         for home in self.homes.values() {
-            let mut show = Command::new(&self.program);
-            let id = run_to_end(show.args(["show-node-id", "--home"]).arg(&home.directory))?;
+            let id = read(&home.directory.join("id"))?;
             peers.insert(home.name.as_str(), format!("{}@127.0.0.1:{}", id.trim(), home.p2p_port));
         }
         for home in self.homes.values() {
@@ -178,42 +210,46 @@ impl Layout {
 
 impl NodeHome {
     fn configure(&self, persistent_peers: &str) -> Result<(), LayoutError> {
+        self.move_ports()?;
         let path = self.directory.join("config/config.toml");
-        let mut text = std::fs::read_to_string(&path).map_err(file_error(&path))?;
+        let mut text = read(&path)?;
         let quoted = |value: &str| format!("\"{value}\"");
-        let signer = self.signer_address.as_deref().unwrap_or("");
         let settings = [
             ("", "moniker", quoted(&self.name)),
-            ("", "priv_validator_laddr", quoted(signer)),
             ("rpc", "laddr", quoted(&format!("tcp://{}", self.rpc_address))),
             ("p2p", "laddr", quoted(&format!("tcp://127.0.0.1:{}", self.p2p_port))),
             ("p2p", "persistent_peers", quoted(persistent_peers)),
-            // Reconnect to a killed peer soon. By default, the pause grows to minutes.
-            ("p2p", "persistent_peers_max_dial_period", quoted("1s")),
             ("p2p", "pex", "false".to_owned()),
         ];
         for (section, key, value) in settings {
             text = set_value(&text, section, key, &value)?;
         }
-        if self.signer_address.is_some() {
-            // With this level, the log names every signed vote.
-            text = set_value(&text, "", "log_level", &quoted("consensus:debug,*:info"))?;
-        }
-        for (key, value) in TIMEOUTS {
-            text = set_value(&text, "consensus", key, value)?;
+
+        // Not each fork has these. By default, the pause before a node connects again grows to minutes.
+        for (key, value) in [("persistent_peers_max_dial_period", "\"1s\""), ("allow_duplicate_ip", "true")] {
+            text = set_value(&text, "p2p", key, value).unwrap_or(text);
         }
         std::fs::write(&path, text).map_err(file_error(&path))
     }
+
+    fn move_ports(&self) -> Result<(), LayoutError> {
+        let config = self.directory.join("config");
+        let mut moved = BTreeMap::new();
+        for entry in std::fs::read_dir(&config).map_err(file_error(&config))? {
+            let path = entry.map_err(file_error(&config))?.path();
+            if path.extension().is_some_and(|extension| extension == "toml") {
+                std::fs::write(&path, move_ports(&read(&path)?, &mut moved)?).map_err(file_error(&path))?;
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Moves validator 0's key out of its home, and replaces it with an unused key (that of the extra node, which is not a
-/// validator). So if such a node uses its own file by mistake, no other node accepts its signatures.
+/// Copies the key of validator 0, and that of the extra node, out of their homes.
 fn take_identity(directory: &Path) -> Result<Identity, LayoutError> {
-    let in_home = directory.join("node0/config/priv_validator_key.json");
-    let throw_away = directory.join("node4/config/priv_validator_key.json");
     let key_file = directory.join("guarded_validator_key.json");
-    std::fs::rename(&in_home, &key_file).map_err(file_error(&in_home))?;
-    std::fs::copy(&throw_away, &in_home).map_err(file_error(&throw_away))?;
+    copy(&directory.join("node0").join(KEY_FILE), &key_file)?;
+    copy(&directory.join("node4").join(KEY_FILE), &directory.join(UNUSED_KEY))?;
     let document = read_json(&key_file)?;
     let public_key_base64 = json::text(&document, "/pub_key/value")?.to_owned();
     let bytes = BASE64.decode(&public_key_base64).unwrap_or_default();
@@ -223,23 +259,20 @@ fn take_identity(directory: &Path) -> Result<Identity, LayoutError> {
     Ok(Identity { key_file, public_key, public_key_base64, address })
 }
 
-fn chain_id(directory: &Path) -> Result<String, LayoutError> {
-    let genesis = read_json(&directory.join("node0/config/genesis.json"))?;
-    Ok(json::text(&genesis, "/chain_id")?.to_owned())
+fn copy(from: &Path, to: &Path) -> Result<(), LayoutError> {
+    std::fs::copy(from, to).map(drop).map_err(file_error(from))
+}
+
+fn read(path: &Path) -> Result<String, LayoutError> {
+    std::fs::read_to_string(path).map_err(file_error(path))
 }
 
 fn read_json(path: &Path) -> Result<Value, LayoutError> {
-    let text = std::fs::read_to_string(path).map_err(file_error(path))?;
-    serde_json::from_str(&text)
+    serde_json::from_str(&read(path)?)
         .map_err(|error| LayoutError::File { path: path.to_owned(), source: error.into() })
 }
 
-fn home(
-    directory: &Path,
-    name: &str,
-    folder: &str,
-    signer_address: Option<String>,
-) -> Result<NodeHome, LayoutError> {
+fn home(directory: &Path, name: &str, folder: &str) -> Result<NodeHome, LayoutError> {
     let rpc_address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
     let mut home = directory.join(folder);
     if folder != name {
@@ -251,7 +284,7 @@ fn home(
         name: name.to_owned(),
         directory: home,
         rpc: Rpc::new(rpc_address),
-        signer_address,
+        signer_address: None,
         p2p_port: free_port()?,
         rpc_address,
     })
@@ -265,6 +298,10 @@ impl Network {
 
     pub fn layout(&self) -> &Layout {
         &self.layout
+    }
+
+    pub fn layout_mut(&mut self) -> &mut Layout {
+        &mut self.layout
     }
 
     pub fn rpc(&self, name: &str) -> Result<Rpc, NetworkError> {
@@ -285,16 +322,27 @@ impl Network {
                 _ => {}
             }
         }
-        let log = self.layout.logs.join(format!("{name}.log"));
-        let process = ProcessSpec::new(name, &self.layout.program, log)
-            .argument("start")
-            .argument("--home")
-            .argument(&home.directory)
-            .argument("--proxy_app")
-            .argument("kvstore")
-            .start()?;
-        self.running.insert(name.to_owned(), process);
+        let log = self.layout.directory.join(format!("{name}.log"));
+        let spec = ProcessSpec::new(name, &self.layout.program, log);
+        let spec = spec.argument("start").argument("--home").argument(&home.directory);
+        let spec = self.layout.options.iter().fold(spec, ProcessSpec::argument);
+        self.running.insert(name.to_owned(), spec.start()?);
         Ok(())
+    }
+
+    /// Starts each node that does not run. Those of validator 0 come first, so that it misses no height.
+    pub fn start_stopped(&mut self) -> Result<(), NetworkError> {
+        for name in GUARDED_NODES.into_iter().chain(PLAIN_NODES) {
+            if !self.running.contains_key(name) {
+                self.start(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The process of a running node, for pausing it.
+    pub fn process(&mut self, name: &str) -> Result<&mut Process, NetworkError> {
+        self.running.get_mut(name).ok_or_else(|| NetworkError::NotRunning(name.to_owned()))
     }
 
     /// Kills a running node with SIGKILL.
@@ -313,7 +361,13 @@ impl Network {
         Ok(())
     }
 
-    pub fn log(&self, name: &str) -> PathBuf {
-        self.layout.logs.join(format!("{name}.log"))
+    /// Each evidence of a double sign in the blocks so far, with its height.
+    pub fn evidence(&self) -> Result<Vec<String>, RpcError> {
+        let observer = self.layout.homes[PLAIN_NODES[0]].rpc;
+        let mut found = Vec::new();
+        for height in 1..=observer.status()?.height {
+            found.extend(observer.evidence(height)?.iter().map(|item| format!("height {height}: {item}")));
+        }
+        Ok(found)
     }
 }

@@ -46,6 +46,13 @@ pub struct Status {
     pub catching_up: bool,
 }
 
+/// What a node says about itself. An application need not give a name or a version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Program {
+    pub cometbft: String,
+    pub application: String,
+}
+
 /// The vote of a validator in a commit (CometBFT `BlockIDFlag`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoteFlag {
@@ -126,6 +133,21 @@ impl Rpc {
             height: json::number(&result, "/sync_info/latest_block_height")?,
             catching_up: json::truth(&result, "/sync_info/catching_up")?,
         })
+    }
+
+    pub fn program(&self) -> Result<Program, RpcError> {
+        let cometbft = json::text(&self.ask("/status")?, "/node_info/version")?.to_owned();
+        let about = self.ask("/abci_info")?;
+        let words = ["/response/data", "/response/version"].map(|word| json::text(&about, word).ok());
+        // The example application of CometBFT has JSON in place of its name.
+        let words: Vec<&str> = words.into_iter().flatten().filter(|word| !word.starts_with('{')).collect();
+        Ok(Program { cometbft, application: words.join(" ") })
+    }
+
+    /// The address of the validator that made the block at `height`, in upper-case hex.
+    pub fn proposer(&self, height: u64) -> Result<String, RpcError> {
+        let result = self.ask(&format!("/commit?height={height}"))?;
+        Ok(json::text(&result, "/signed_header/header/proposer_address")?.to_owned())
     }
 
     /// The canonical commit of `height`, with one entry per validator. An error if a later height has not made it final

@@ -9,6 +9,8 @@ use std::time::Duration;
 pub enum ChaosCommand {
     /// Start a cluster, signers and validators on this machine, inject faults, and check the result
     Run(ChaosRunArgs),
+    /// Try Interlock with the program of your CometBFT chain, on a local network with new keys
+    Chain(ChaosChainArgs),
     /// List the included scenarios
     Presets(OutputFormat),
     /// Check a recorded history again
@@ -53,6 +55,35 @@ pub struct ChaosRunArgs {
     /// Directory for report.html, junit.xml, result.json and history.jsonl; must be empty or new
     #[arg(long, value_name = "DIR")]
     pub report: PathBuf,
+    /// Keep logs and state of all processes even after a good run
+    #[arg(long)]
+    pub keep: bool,
+    #[command(flatten)]
+    pub output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "The program runs in a network without a way out, and with a new home directory.\n\
+Exit codes: 0 all steps work, 10 unsafe, 11 a step fails, 12 a step is unknown, 2 wrong usage, 5 the run failed.")]
+pub struct ChaosChainArgs {
+    /// Program of the chain, such as gaiad: a path, or a name in PATH
+    #[arg(value_name = "PROGRAM")]
+    pub program: PathBuf,
+    /// Directory for report.html, junit.xml, result.json and genesis.sh; must be empty or new
+    #[arg(long, value_name = "DIR")]
+    pub report: PathBuf,
+    /// Script that makes the network, for a chain with other commands: a changed copy of genesis.sh of a report
+    #[arg(long, value_name = "FILE")]
+    pub genesis: Option<PathBuf>,
+    /// Try only these steps after the move, such as drill,witness
+    #[arg(long, value_name = "STEPS", value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// Split the key over three signers, and also try the steps of split keys
+    #[arg(long)]
+    pub split: bool,
+    /// Connect the first signer over noise://. Only the program of CometBFT itself shows the peer ID for that
+    #[arg(long, hide = true)]
+    pub noise: bool,
     /// Keep logs and state of all processes even after a good run
     #[arg(long)]
     pub keep: bool,

@@ -94,6 +94,7 @@ const HELPS: &[&str] = &[
     "bench restart --help",
     "chaos --help",
     "chaos run --help",
+    "chaos chain --help",
     "chaos presets --help",
     "chaos check --help",
     "explain --help",

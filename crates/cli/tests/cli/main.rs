@@ -15,6 +15,7 @@ mod backup_events;
 mod bad_configuration;
 mod bench;
 mod chaos;
+mod chaos_chain;
 mod credentials;
 mod demo;
 mod doctor;

@@ -18,7 +18,7 @@ use std::process::exit;
 /// How many violations the terminal shows. The report has all.
 const VIOLATIONS_SHOWN: usize = 5;
 /// The exit code if a signal ended the program in the namespaces.
-const FAILED: i32 = 5;
+pub(crate) const FAILED: i32 = 5;
 
 /// A scenario that comes with the program. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
@@ -30,6 +30,7 @@ struct PresetView {
 pub(crate) fn run(command: &ChaosCommand) -> Result<(), CliError> {
     match command {
         ChaosCommand::Run(args) => run_scenario(args),
+        ChaosCommand::Chain(args) => crate::chain::run(args),
         ChaosCommand::Presets(output) => presets(*output),
         ChaosCommand::Check { file, output } => check(file, *output),
     }
@@ -100,7 +101,7 @@ fn scenario(args: &ChaosRunArgs) -> Result<Scenario, CliError> {
 }
 
 /// The directory must be empty, so that a run neither overwrites an earlier report nor mixes its files with others.
-fn check_directory(directory: &Path) -> Result<(), CliError> {
+pub(crate) fn check_directory(directory: &Path) -> Result<(), CliError> {
     let cannot = |source| CommandError::CannotWrite { path: directory.to_owned(), source };
     std::fs::create_dir_all(directory).map_err(cannot)?;
     if std::fs::read_dir(directory).map_err(cannot)?.next().is_none() {
@@ -110,7 +111,7 @@ fn check_directory(directory: &Path) -> Result<(), CliError> {
     Err(wrong_argument("--report", &directory.display().to_string(), problem))
 }
 
-fn run_failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> CliError {
+pub(crate) fn run_failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> CliError {
     CliError::caused(&codes::CHAOS_FAILED, "the run failed", error)
 }
 

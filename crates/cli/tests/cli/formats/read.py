@@ -221,7 +221,7 @@ def main(directory: Path, text: str) -> None:
     problems = []
     for path in sorted(filter(Path.is_file, directory.rglob("*"))):
         # A failed chaos run keeps the data directories of its processes.
-        if path.is_relative_to(directory / "chaos/world"):
+        if "world" in path.relative_to(directory).parts:
             continue
 
         # Reports for people show a hidden character as an escape.

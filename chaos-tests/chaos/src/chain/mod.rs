@@ -1,0 +1,117 @@
+//! `interlock chaos chain`: whether Interlock works with the program of a CometBFT chain.
+//!
+//! It makes a local network with new keys, moves one validator in, and tries each [`Step`]. The chain judges: its
+//! commits say what was signed, and its blocks have the evidence of a double sign.
+//!
+//! Invariant: a step that was not tried is unknown, and the run is then not good.
+
+mod faults;
+mod ledger;
+mod move_in;
+mod network;
+mod outcome;
+mod planned;
+mod seal;
+mod steps;
+mod witness;
+mod world;
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+pub use ledger::judge;
+pub use move_in::move_in;
+pub use network::{Chain, create_homes, start_chain};
+pub use outcome::{ChainOutcome, Finding, Status};
+pub use steps::{STEPS, Step};
+pub use world::{Healthy, World, node_of};
+
+use crate::ChaosError;
+
+/// What to try.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    /// The program `interlock`. All paths are absolute.
+    pub interlock: PathBuf,
+    /// The program of the chain.
+    pub program: PathBuf,
+    /// A script in place of the included one.
+    pub genesis: Option<PathBuf>,
+    /// An empty directory. It gets the included script, and [`Self::world`].
+    pub directory: PathBuf,
+    /// Three signers have shares of the key.
+    pub is_split: bool,
+    /// The first signer connects to its node over `noise://`.
+    pub has_noise: bool,
+}
+
+impl Plan {
+    /// The directory with the files of all processes.
+    #[must_use]
+    pub fn world(&self) -> PathBuf {
+        self.directory.join("world")
+    }
+
+    /// The home directory of all processes.
+    #[must_use]
+    pub fn home(&self) -> PathBuf {
+        self.world().join("home")
+    }
+}
+
+/// Tries the steps in a network without a way out. Call it after [`crate::enter_with_home`]. The files of all processes
+/// stay if `keep` is set or the run is not good.
+///
+/// # Errors
+/// If this machine cannot isolate the program. It has not run then.
+pub fn run(
+    plan: &Plan,
+    steps: &[&Step],
+    keep: bool,
+    note: &(dyn Fn(&str) + Sync),
+) -> Result<ChainOutcome, ChaosError> {
+    let began = Instant::now();
+    let mut outcome = ChainOutcome::begin(plan)?;
+    seal::within(plan, || {
+        let mut record = |finding: Finding| {
+            note(&format!("{:>4} s  {}: {}", began.elapsed().as_secs(), finding.step, finding.result));
+            outcome.steps.push(finding);
+        };
+        try_steps(plan, steps, &mut record);
+    })?;
+
+    let planned = steps.iter().map(|step| step.name);
+    outcome.end(began.elapsed(), [move_in::NAME].into_iter().chain(planned).chain([ledger::NAME]));
+    if keep || outcome.verdict != crate::Verdict::Good {
+        outcome.kept = Some(plan.world());
+    } else {
+        std::fs::remove_dir_all(plan.world()).map_err(ChaosError::file(plan.world()))?;
+    }
+    Ok(outcome)
+}
+
+/// Ends early if the next step could not begin with a healthy validator.
+fn try_steps(plan: &Plan, steps: &[&Step], record: &mut dyn FnMut(Finding)) {
+    let chain = match create_homes(plan).and_then(start_chain) {
+        Ok(chain) => chain,
+        Err(error) => return record(network::not_started(plan, &error)),
+    };
+    record(chain.finding());
+
+    let mut world = match World::create(plan, chain) {
+        Ok(world) => world,
+        Err(error) => return record(move_in::failed(&error)),
+    };
+    let moved = move_in(&mut world);
+    let has_moved = moved.result == Status::Works;
+    record(moved);
+    if !has_moved {
+        return;
+    }
+
+    for step in steps {
+        let Ok(healthy) = world.wait_until_healthy() else { break };
+        record(step.run(&mut world, &healthy));
+    }
+    record(judge(&world));
+}
