@@ -12,8 +12,8 @@ use crate::error::ChaosError;
 
 /// Set for the restarted process to the ID of its parent, so that it does not restart itself endlessly.
 const INSIDE: &str = "INTERLOCK_CHAOS_INSIDE";
-/// The variables that a process in [`enter_with_home`] keeps, besides those of Interlock. Others could name the files of
-/// a real node.
+/// The variables that a process in [`enter_with_home`] keeps, besides those of Interlock. Others could name the files
+/// of a real node.
 const KEPT_VARIABLES: [&str; 2] = ["PATH", "LD_LIBRARY_PATH"];
 
 /// Where this process stands.

@@ -170,7 +170,8 @@ impl<'a> KeyLook<'a> {
             is_announced: self.announcements.covers_key(key, &record.signers, self.now_ms),
         };
 
-        // An agent is unfit while it stops its validator. A planned failover has asked for that, and has a time limit.
+        // An agent is not healthy while it stops its validator. A planned failover has asked for that, and has a time
+        // limit.
         if let Some(SignerFacts { link: Link::Open { is_fit, .. }, .. }) = &mut facts.holder
             && lease.has_identity_lease()
             && self.monitor.findings.drains.is_moving(key)
