@@ -111,6 +111,7 @@ impl Agent {
         let caller = Caller {
             guard,
             key,
+            region: config.region.clone(),
             limit: timeline.renew_every.max(ATTEMPT_MIN * 2),
             ttl: timeline.ttl,
             too_short: Arc::default(),

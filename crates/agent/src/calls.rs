@@ -7,7 +7,7 @@ use crate::control::Note;
 use crate::machine::{Input, Seen, SeenHolder};
 use crate::moment::Moment;
 use interlock_client::{AcquireOutcome, GuardClient, KeyHealth, RenewOutcome, Renewed};
-use interlock_core::{Epoch, KeyId};
+use interlock_core::{Epoch, KeyId, Region};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -26,6 +26,7 @@ pub(crate) enum Call {
 pub(crate) struct Caller {
     pub(crate) guard: GuardClient,
     pub(crate) key: KeyId,
+    pub(crate) region: Option<Region>,
     /// Longest renewal or acquisition.
     pub(crate) limit: Duration,
     /// The time to live that a renewal must grant.
@@ -73,8 +74,10 @@ impl Caller {
         let fit = fit && !self.too_short.load(Ordering::Relaxed);
         // Here, the validator node and the signer are the same.
         let health = KeyHealth { fit, node_connected: fit, ..KeyHealth::fresh(self.key) };
-        let (outcome, must_stop) =
-            self.guard.renew_as_agent(&health, active, Instant::now() + self.limit).await;
+        let (outcome, must_stop) = self
+            .guard
+            .renew_as_agent(&health, active, self.region.as_ref(), Instant::now() + self.limit)
+            .await;
         match outcome {
             RenewOutcome::Confirmed(renewed) => {
                 Input::Renewed { call, sent, seen: self.seen(&renewed, must_stop) }
@@ -129,7 +132,14 @@ mod tests {
         let leader = LeaderClient::new(Channels::new(&cluster.endpoints, &tls).unwrap());
         let guard = GuardClient::new(leader, CLUSTER, Incarnation([1; 16]), PATIENCE);
         let ttl = Duration::from_secs(6);
-        let caller = Caller { guard, key: KeyId([1; 32]), limit: PATIENCE, ttl, too_short: Arc::default() };
+        let caller = Caller {
+            guard,
+            key: KeyId([1; 32]),
+            region: None,
+            limit: PATIENCE,
+            ttl,
+            too_short: Arc::default(),
+        };
         for (runs_for, lets_run) in [(None, false), (Some(ttl / 2), false), (Some(ttl), true)] {
             let renewed = Renewed {
                 holder: None,

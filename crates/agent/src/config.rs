@@ -7,7 +7,7 @@ use crate::machine::{HealthLimits, Hook, Limits, Mode, Owner, Settings};
 use crate::message::{Target, UnitTarget};
 use crate::timeline::{LeaseConfig, Timeline, TimelineError};
 use interlock_client::{GuardEndpoint, TlsFiles};
-use interlock_core::{ClusterId, KeyName};
+use interlock_core::{ClusterId, KeyName, Region};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,6 +33,8 @@ pub struct AgentConfig {
     pub cluster_id: ClusterId,
     /// An existing directory for this agent only. It has a lock file, and remembers the guard nodes.
     pub state_dir: PathBuf,
+    #[serde(default, deserialize_with = "region")]
+    pub region: Option<Region>,
     pub mode: Mode,
     pub tls: TlsFiles,
     #[serde(rename = "guard")]
@@ -284,6 +286,10 @@ fn key_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<KeyName, D::Er
     KeyName::parse(&String::deserialize(deserializer)?).map_err(serde::de::Error::custom)
 }
 
+fn region<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Region>, D::Error> {
+    Region::parse(&String::deserialize(deserializer)?).map(Some).map_err(serde::de::Error::custom)
+}
+
 fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
     let text = String::deserialize(deserializer)?;
     let id = hex::FromHex::from_hex(&text).map(ClusterId);
@@ -342,6 +348,7 @@ mod tests {
     #[test]
     fn a_malformed_or_unknown_field_is_named() {
         for (from, to, expected) in [
+            ("state_dir", "region = 'eu west'\nstate_dir", "region contains ' '"),
             ("state_dir", "statedir", "statedir"),
             ("\"identity\"", "\"both\"", "both"),
             ("07070707070707070707070707070707", "07", "\"07\" is not a cluster ID"),

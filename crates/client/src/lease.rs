@@ -103,10 +103,12 @@ impl GuardClient {
         &self,
         health: &KeyHealth,
         active: Option<Epoch>,
+        region: Option<&interlock_core::Region>,
         deadline: Instant,
     ) -> (RenewOutcome, bool) {
-        let active_epoch = active.map(|epoch| epoch.0);
-        let request = v1::RenewRequest { takes_stop_orders: true, active_epoch, ..self.renewal(health) };
+        let (active_epoch, region) = (active.map(|epoch| epoch.0), region.map(ToString::to_string));
+        let request =
+            v1::RenewRequest { takes_stop_orders: true, active_epoch, region, ..self.renewal(health) };
         self.send_renewal(request, deadline).await
     }
 
@@ -120,6 +122,7 @@ impl GuardClient {
             unreachable_node_ids: self.leader.channels().members.borrow().unreachable_nodes(),
             takes_stop_orders: false,
             active_epoch: None,
+            region: None,
         }
     }
 

@@ -67,6 +67,6 @@ pub use refusal::Refusal;
 pub use rule::Rule;
 pub use split::{HeldShare, HeldShares};
 pub use state::State;
-pub use text::{ChainId, KeyName, NodeName, Reason, SignerId};
+pub use text::{ChainId, KeyName, NodeName, Reason, Region, SignerId};
 pub use verdict::{Approval, Approved, Grant, Reserved, Verdict};
 pub use window::Windows;

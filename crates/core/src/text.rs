@@ -166,6 +166,10 @@ bounded_text!(
     NodeName(Box<str>), "validator node name", 64, LABEL
 );
 bounded_text!(
+    /// The site of a guard node, a signer or an agent.
+    Region(Box<str>), "region", 64, LABEL
+);
+bounded_text!(
     /// A CometBFT chain id (upstream allows 50 bytes).
     ChainId(Box<str>), "chain id", 50, PRINTABLE
 );

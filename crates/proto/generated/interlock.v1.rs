@@ -1339,6 +1339,9 @@ pub struct RenewRequest {
     /// Identity leases only: the lease epoch under which the caller's validator is active and has passed its check.
     #[prost(uint64, optional, tag = "8")]
     pub active_epoch: ::core::option::Option<u64>,
+    /// Where the caller is: up to 64 letters, digits, '-', '\_' and '.'.
+    #[prost(string, optional, tag = "9")]
+    pub region: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewResponse {

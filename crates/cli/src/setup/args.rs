@@ -14,7 +14,7 @@ use std::str::FromStr;
 const GUARD_ID_MAX: u64 = 1_000_000;
 /// The longest host name in DNS, in bytes.
 const HOST_BYTES_MAX: usize = 253;
-const REGION_BYTES_MAX: usize = 64;
+const REGION_BYTES_MAX: usize = interlock_core::Region::BYTES_MAX;
 
 #[derive(Debug, Args)]
 pub(crate) struct SetupArgs {
@@ -212,8 +212,7 @@ fn of<E: Display>(what: &'static str) -> impl Fn(E) -> String {
 
 fn with_region(text: &str) -> Result<(&str, Option<String>), String> {
     let Some((rest, region)) = text.split_once(',') else { return Ok((text, None)) };
-    let plain = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
-    if region.is_empty() || region.len() > REGION_BYTES_MAX || !region.chars().all(plain) {
+    if interlock_core::Region::parse(region).is_err() {
         return Err(format!(
             "the region is {region:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_', '.'"
         ));

@@ -5,7 +5,7 @@ use interlock_planner::Failover;
 
 /// Shortest heartbeat timeout. Signers send one every 100 ms, and one lost heartbeat must not make them unreachable.
 const HEARTBEAT_TIMEOUT_MS_MIN: u64 = 150;
-pub(crate) const REGION_BYTES_MAX: usize = 64;
+pub(crate) const REGION_BYTES_MAX: usize = interlock_core::Region::BYTES_MAX;
 
 /// Longest allowed backoff. It ensures that every wait ends without an operator.
 const BACKOFF_MAX_MS: u64 = 300_000;

@@ -1,6 +1,7 @@
 //! The region of a node, and how fast leadership follows the leases.
 
 use super::{ConfigError, REGION_BYTES_MAX, refuse};
+use interlock_core::Region;
 use interlock_planner::LeaderFollows;
 
 /// Rejects settings with which leadership could move all the time.
@@ -14,9 +15,7 @@ pub(super) fn check(settings: LeaderFollows) -> Result<(), ConfigError> {
 }
 
 pub(super) fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let is_label = |text: &str| (1..=REGION_BYTES_MAX).contains(&text.len()) && text.chars().all(allowed);
-    match region.filter(|region| !is_label(region)) {
+    match region.filter(|region| Region::parse(region).is_err()) {
         Some(found) => {
             refuse(format!("region {found:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_' and '.'"))
         }

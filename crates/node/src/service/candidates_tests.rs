@@ -132,17 +132,30 @@ async fn only_a_complete_attestation_takes_an_identity_lease_before_its_time() {
     assert_eq!((moved.drain(), node.record(key).holder), (v1::DrainOutcome::NotAsked, Some(beta)));
 }
 
-/// Returns whether the agent must stop.
-async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> bool {
-    let request = v1::RenewRequest {
+fn renewal(key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> v1::RenewRequest {
+    v1::RenewRequest {
         cluster_id: CLUSTER.0.to_vec(),
         key_id: key.0.to_vec(),
         incarnation: agent.incarnation.0.to_vec(),
         health: Some(v1::KeyHealth { fit, node_connected: fit, ..Default::default() }),
         takes_stop_orders: is_new,
         ..Default::default()
-    };
+    }
+}
+
+/// Returns whether the agent must stop.
+async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> bool {
+    let request = renewal(key, agent, fit, is_new);
     unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
+}
+
+/// Without it, a lost site pages once more for its agents.
+#[tokio::test]
+async fn an_agent_is_in_the_region_of_its_renewal() {
+    let ((node, key), alpha) = (held(Policy::default()).await, holder("alpha", 1));
+    let request = v1::RenewRequest { region: Some("par".to_owned()), ..renewal(key, &alpha, true, true) };
+    unary::renew(&node, alpha.signer.clone(), &request, Instant::now()).await.unwrap();
+    assert_eq!(node.sessions.read(|table| table.get(&alpha).unwrap().region.clone()), "par");
 }
 
 #[tokio::test]

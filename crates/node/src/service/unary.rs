@@ -8,7 +8,7 @@ use crate::service::Shared;
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::session::report;
 use crate::sessions::{KeyReport, TooManySessions};
-use interlock_core::{Command, Epoch, Holder, KeyState, SignerId, Verdict};
+use interlock_core::{Command, Epoch, Holder, KeyState, Region, SignerId, Verdict};
 use interlock_proto::{ConversionError, cluster_id, denied_to_wire, incarnation, lease_to_wire, millis, v1};
 use std::time::Instant;
 use tonic::Status;
@@ -64,8 +64,11 @@ pub(super) async fn renew(
     let runs_for = noted.and_then(|noted| identity.acknowledge(noted));
     let runs_for_ms = runs_for.map(millis);
     let answer = v1::RenewResponse { runs_for_ms, ..renewal.read(shared)? };
-    let Renewal { holder, report } = &renewal;
+    let Renewal { holder, report, region } = &renewal;
     shared.sessions.renewed(holder, Some(report), received_at).map_err(too_many_sessions)?;
+    if let Some(region) = region {
+        shared.sessions.set_region(holder, region);
+    }
     shared.sessions.certificate(holder, request.certificate_expires_at);
     if request.takes_stop_orders {
         shared.sessions.agent_reported(holder, request.active_epoch.map(Epoch));
@@ -89,6 +92,7 @@ fn too_many_sessions(error: TooManySessions) -> Status {
 struct Renewal {
     holder: Holder,
     report: KeyReport,
+    region: Option<Region>,
 }
 
 impl Renewal {
@@ -105,7 +109,9 @@ impl Renewal {
             let message = format!("this is cluster {ours}, but the signer expects {asked}");
             return Err(Status::failed_precondition(message));
         }
-        Ok(Self { holder, report })
+        let region = request.region.as_deref().map(Region::parse).transpose();
+        let region = region.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        Ok(Self { holder, report, region })
     }
 
     fn read(&self, shared: &Shared) -> Result<v1::RenewResponse, Status> {

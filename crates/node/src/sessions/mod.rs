@@ -18,7 +18,7 @@ pub(crate) use cadence::Cadence;
 pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
-use interlock_core::{Epoch, Holder, Incarnation, KeyId, SignerId};
+use interlock_core::{Epoch, Holder, Incarnation, KeyId, Region, SignerId};
 use interlock_health::{Release, SignerReport};
 use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
@@ -336,6 +336,13 @@ impl Sessions {
         if let Some(session) = self.inner().table.get_mut(holder) {
             session.takes_stop_orders = true;
             session.active_epoch = active_epoch;
+        }
+    }
+
+    /// For a process without a stream.
+    pub(crate) fn set_region(&self, holder: &Holder, region: &Region) {
+        if let Some(session) = self.inner().table.get_mut(holder) {
+            region.as_str().clone_into(&mut session.region);
         }
     }
 

@@ -219,6 +219,8 @@ async fn strangers_and_malformed_calls_are_turned_away() {
     let status = other_cluster.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert!(status.message().contains(&cluster.id.to_string()), "{status:?}");
+    let in_region = |region: &str| v1::RenewRequest { region: Some(region.to_owned()), ..good.clone() };
+    assert_eq!(alpha.send(in_region("eu\nwest")).await.unwrap_err().code(), Code::InvalidArgument);
     let no_health = alpha.send(v1::RenewRequest { health: None, ..good.clone() }).await.unwrap_err();
     assert_eq!((no_health.code(), no_health.message()), (Code::InvalidArgument, "field health is missing"));
     let mut of_another_key = good.clone();

@@ -26,7 +26,7 @@ pub use witness::{LiveVotes, OnForeign, WitnessConfig};
 use interlock_client::{
     Channels, ChannelsError, GuardEndpoint, LeaderClient, MemberFile, TlsFiles, TlsMaterial,
 };
-use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
+use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName, Region};
 use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
 use interlock_lease_engine::GenericKey;
 use interlock_privval::Address;
@@ -40,7 +40,7 @@ use std::str::FromStr;
 /// Most keys of one signer process.
 pub const KEYS_MAX: usize = 1_000;
 pub const NODES_PER_KEY_MAX: usize = 8;
-const REGION_BYTES_MAX: usize = 64;
+const REGION_BYTES_MAX: usize = Region::BYTES_MAX;
 
 /// `signer.toml`.
 #[derive(Debug, Clone, Deserialize)]
@@ -351,9 +351,7 @@ impl SignerConfig {
 }
 
 fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let is_label = |text: &str| (1..=REGION_BYTES_MAX).contains(&text.len()) && text.chars().all(allowed);
-    match region.filter(|region| !is_label(region)) {
+    match region.filter(|region| Region::parse(region).is_err()) {
         Some(found) => Err(ConfigError::Region { found: found.to_owned() }),
         None => Ok(()),
     }
