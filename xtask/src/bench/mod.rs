@@ -8,6 +8,7 @@ mod events;
 mod failover;
 mod figures;
 mod gate;
+mod memory;
 mod single;
 mod slow_syncs;
 
@@ -65,6 +66,8 @@ pub(crate) enum Bench {
     /// What a key in SoftHSM adds to a vote, how a hanging key store affects other keys, and what a split key adds.
     /// Needs SoftHSM 2
     Keys(failover::key_stores::Options),
+    /// Whether the memory of guard nodes levels off, with the votes of a week of a fleet
+    Memory(memory::Options),
     /// Time for a permit through the local API, compared with one through the library
     Permit {
         /// --shipped, --rounds N (of 400 permits each)
@@ -95,6 +98,7 @@ pub(crate) fn run(what: &Bench) -> Outcome<()> {
         Bench::Gate { write, votes_of } => failover::as_root()
             .unwrap_or_else(|| votes_of.as_deref().map_or_else(|| gate::run(*write), gate::print_votes)),
         Bench::Keys(options) => failover::key_stores::run(options),
+        Bench::Memory(options) => memory::run(options),
         Bench::Permit { options } => single::run("permit", &as_str(options)),
         Bench::Cost(options) => failover::cost::run(options),
         Bench::Rivals(options) => failover::rivals::run(options),
