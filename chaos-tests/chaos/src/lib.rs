@@ -3,7 +3,8 @@
 //!
 //! A [`Scenario`] (a file, or one of the [`PRESETS`]) defines the size of the world, the faults, and the required
 //! results. [`run`] runs it and returns an [`Outcome`]. `interlock chaos run` and `cargo xtask soak` only call these
-//! functions. `docs/chaos.md` describes every field and every fault. [`chain`] runs the program of a real chain instead.
+//! functions. `docs/chaos.md` describes every field and every fault. [`chain`] runs the program of a real chain
+//! instead.
 //!
 //! This crate does not check a history (`interlock-checker` does), only affects processes that it started, and leaves
 //! nothing behind. All its functions block. The validators have their own threads.
@@ -35,7 +36,7 @@ pub use outcome::{
 };
 pub use scenario::{
     ClusterPlan, Direction, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, OwnProgram,
-    PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Target, Task, preset,
+    PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Stalls, Target, Task, preset,
 };
 pub use schedule::{Line, Scheduled, schedule};
 pub use standing::{Entered, enter, enter_with_home, missing};

@@ -94,6 +94,18 @@ pub struct FaultRecord {
     pub failed: bool,
 }
 
+impl FaultRecord {
+    /// `None`: it did not happen.
+    pub(crate) fn span_ms(&self) -> Option<std::ops::Range<u64>> {
+        Some(self.from_ms?..self.to_ms?)
+    }
+
+    /// Among them are the names of the processes or hosts that it affects.
+    pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
+        self.what.split([' ', ',', ':'])
+    }
+}
+
 /// How `interlock status`, the status page and the metrics reported a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthRecord {

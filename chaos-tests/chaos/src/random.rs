@@ -32,6 +32,12 @@ pub(crate) fn mix(number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
+/// Whether a random number falls into this share.
+#[allow(clippy::cast_precision_loss, reason = "a chance needs no more than 53 bits")]
+pub(crate) fn is_chance(draw: u64, share: f64) -> bool {
+    (draw >> 11) as f64 / (1_u64 << 53) as f64 <= share && share > 0.0
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

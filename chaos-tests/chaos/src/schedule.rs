@@ -7,11 +7,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::random::Random;
+use crate::random::{Random, is_chance};
 use crate::scenario::{Fault, Scenario, Task};
 
 /// An upgrade comes first, and delays all other faults by this time.
 const UPGRADE_TIME: Duration = Duration::from_secs(90);
+/// With pairs, it needs this much more for each signer.
+const UPGRADE_TIME_OF_SIGNER: Duration = Duration::from_secs(3);
 
 /// A fault with its time.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,23 +47,26 @@ pub fn schedule(scenario: &Scenario, seed: u64, duration: Duration) -> Vec<Sched
     let fixed = scenario.fixed.iter().filter(|fixed| fixed.at < duration);
     planned.extend(fixed.map(|fixed| (fixed.at, fixed.lasts, fixed.fault.clone())));
     if let Some(faults) = &scenario.random {
-        let weights: u64 = faults.weighted.iter().map(|(weight, _)| u64::from(*weight)).sum();
         let mut at = between(&mut random, faults.pause);
         while at < duration {
-            let mut drawn = random.below(weights);
-            let fault = faults.weighted.iter().find(|(weight, _)| {
-                let is_it = drawn < u64::from(*weight);
-                drawn = drawn.saturating_sub(u64::from(*weight));
-                is_it
-            });
+            let first = draw(&mut random, faults.weighted.iter());
             let lasts = between(&mut random, faults.lasts);
-            planned.extend(fault.map(|(_, fault)| (at, lasts, fault.clone())));
+            planned.extend(first.map(|fault| (at, lasts, fault.clone())));
+
+            let may_overlap = faults.overlap > 0.0 && first.is_some_and(|fault| !fault.is_planned());
+            if may_overlap && is_chance(random.next(), faults.overlap) && at + lasts / 3 < duration {
+                let second =
+                    draw(&mut random, faults.weighted.iter().filter(|(_, fault)| !fault.is_planned()));
+                planned.extend(second.map(|fault| (at + lasts / 3, lasts / 3, fault.clone())));
+            }
             at += between(&mut random, faults.pause);
         }
     }
     planned.sort_by_key(|(at, _, _)| *at);
     if scenario.upgrade_from.is_some() {
-        planned.iter_mut().for_each(|(at, ..)| *at += UPGRADE_TIME);
+        let signers =
+            if scenario.load.pairs { u32::try_from(scenario.load.signers).unwrap_or(u32::MAX) } else { 0 };
+        planned.iter_mut().for_each(|(at, ..)| *at += UPGRADE_TIME + UPGRADE_TIME_OF_SIGNER * signers);
         planned.retain(|(at, ..)| *at < duration);
         planned.insert(0, (Duration::ZERO, Duration::ZERO, Fault::Task(Task::Upgrade)));
     }
@@ -78,6 +83,19 @@ impl Scheduled {
         let what = format!("{:?}", self.fault);
         Line { number: self.number, at_ms: self.at.as_millis(), for_ms: self.lasts.as_millis(), what }
     }
+}
+
+fn draw<'a>(
+    random: &mut Random,
+    mut weighted: impl Iterator<Item = &'a (u32, Fault)> + Clone,
+) -> Option<&'a Fault> {
+    let mut drawn = random.below(weighted.clone().map(|(weight, _)| u64::from(*weight)).sum());
+    let found = weighted.find(|(weight, _)| {
+        let is_it = drawn < u64::from(*weight);
+        drawn = drawn.saturating_sub(u64::from(*weight));
+        is_it
+    });
+    found.map(|(_, fault)| fault)
 }
 
 fn between(random: &mut Random, (from, to): (Duration, Duration)) -> Duration {
@@ -128,6 +146,7 @@ mod tests {
             "halt",
             "old-requests",
             "slow-link",
+            "stalling-disk",
             "slow-processor",
             "slow-validator",
             "add-chain",
@@ -152,8 +171,21 @@ mod tests {
     #[test]
     fn an_upgrade_comes_first_and_alone() {
         let fleet = crate::scenario::preset("fleet").unwrap().scenario();
-        let all = schedule(&Scenario { upgrade_from: Some("old".into()), ..fleet }, 1, MINUTE * 3);
+        let delay = 90 + 3 * fleet.load.signers as u64;
+        let duration = MINUTE + Duration::from_secs(delay);
+        let all = schedule(&Scenario { upgrade_from: Some("old".into()), ..fleet }, 1, duration);
         let starts: Vec<_> = all.iter().map(|it| (it.at.as_secs(), it.fault.kind())).collect();
-        assert_eq!(starts, [(0, "upgrade"), (95, "add-chain")]);
+        assert_eq!(starts, [(0, "upgrade"), (delay + 5, "add-chain")]);
+    }
+
+    #[test]
+    fn a_second_fault_lies_within_the_first_and_neither_is_planned() {
+        let all = schedule(&crate::scenario::preset("fleet").unwrap().scenario(), 1, MINUTE * 600);
+        let overlapping: Vec<_> = all.windows(2).filter(|two| two[1].at < two[0].at + two[0].lasts).collect();
+        assert!((10..all.len() / 4).contains(&overlapping.len()), "{} of {}", overlapping.len(), all.len());
+        for two in overlapping {
+            assert!(two[1].at + two[1].lasts < two[0].at + two[0].lasts, "{two:?}");
+            assert!(two.iter().all(|it| !it.fault.is_planned()), "{two:?}");
+        }
     }
 }

@@ -48,6 +48,12 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
         ),
         ("name = \"a\"\n[load]\nheight = \"100ms\"\nstep = \"80ms\"", "a height has at least two steps"),
         ("name = \"a\"\n[load]\nevery_kind = true", "load.signers is 2; allowed: 3 to 4"),
+        ("name = \"a\"\n[load]\nidentity_leases = 1", "only pairs have hosts of their own"),
+        ("name = \"a\"\n[load]\npairs = true", "set fleet and every_kind too"),
+        (
+            "name = \"a\"\n[load]\npairs = true\nfleet = true\nevery_kind = true\nsigners = 4",
+            "one key for each pair",
+        ),
         ("name = \"a\"\n[cluster]\nrtt = \"5\"", "\"5\" is not a time"),
         (
             "name = \"a\"\n[random]\npause = [\"2s\", \"1s\"]\nlasts = [\"1s\", \"1s\"]\n[[random.fault]]\n\

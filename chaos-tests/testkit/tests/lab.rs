@@ -177,8 +177,8 @@ fn lines_lose_duplicate_and_limit() {
 fn plans_that_do_not_work_are_refused() {
     let twice = [HostPlan::new("a", "x"), HostPlan::new("a", "y")];
     assert!(matches!(Lab::start(&twice, 1), Err(LabError::HostTwice(name)) if name == "a"));
-    let many: Vec<HostPlan> = (0..65).map(|index| HostPlan::new(&index.to_string(), "x")).collect();
-    assert!(matches!(Lab::start(&many, 1), Err(LabError::TooMany { found: 65, .. })));
+    let many: Vec<HostPlan> = (0..255).map(|index| HostPlan::new(&index.to_string(), "x")).collect();
+    assert!(matches!(Lab::start(&many, 1), Err(LabError::TooMany { found: 255, .. })));
     with_lab(|lab| {
         assert!(matches!(lab.cut("z"), Err(LabError::NoSuchHost(_))));
         assert!(matches!(lab.rtt("a", "z", ms(1)), Err(LabError::NoSuchRegion(_))));

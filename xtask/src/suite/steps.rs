@@ -102,7 +102,6 @@ fn full() -> Vec<Step> {
             "prometheus",
             "prometheus-alertmanager",
         ]),
-        // This seed begins with two slow disks, a killed leader and maintenance.
         step("fleet", Work::Alone("fleet --minutes 11 --seed 3".to_owned())).needing(GO).within_minutes(90),
         step("ethereum", task("ethereum")).needing(GO),
         step("avalanche", Work::Alone("avalanche".to_owned())).needing(GO),

@@ -9,6 +9,8 @@ use super::tree::Tree;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Trouble {
     pub(super) sync_takes: Duration,
+    /// The same for the next sync alone.
+    pub(super) stall: Duration,
     pub(super) is_full: bool,
     pub(super) writes_fail: bool,
     pub(super) syncs_fail: bool,

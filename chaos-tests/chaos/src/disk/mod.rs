@@ -55,6 +55,11 @@ impl Disk {
         self.control.set(|trouble| trouble.sync_takes = sync);
     }
 
+    /// Delays only the next sync.
+    pub(crate) fn set_stall(&self, stall: Duration) {
+        self.control.set(|trouble| trouble.stall = stall);
+    }
+
     pub(crate) fn set_full(&self, is_full: bool) {
         self.control.set(|trouble| trouble.is_full = is_full);
     }

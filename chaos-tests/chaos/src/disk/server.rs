@@ -47,9 +47,15 @@ impl Server {
     fn sync(&self, number: u64) -> Result<(), Errno> {
         // This thread serves only this disk. While it sleeps, the whole disk is busy with the sync. It wakes up
         // regularly, because the fault may end.
-        let began = Instant::now();
-        while let Some(left) =
-            self.control.trouble().sync_takes.checked_sub(began.elapsed()).filter(|left| !left.is_zero())
+        let (began, mut stall) = (Instant::now(), Duration::ZERO);
+        self.control.set(|trouble| stall = std::mem::take(&mut trouble.stall));
+        while let Some(left) = self
+            .control
+            .trouble()
+            .sync_takes
+            .max(stall)
+            .checked_sub(began.elapsed())
+            .filter(|left| !left.is_zero())
         {
             std::thread::sleep(left.min(Duration::from_millis(100)));
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use interlock_testkit::process::Process;
 
 use crate::world::fleet::{SDK_NODE, SdkChain};
-use crate::world::{SIGNER_NAMES, Supervisor, World};
+use crate::world::{AGENT_PREFIX, PAIR_PREFIX, SIGNER_NAMES, Supervisor, World};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// In a shorter run, the caches and the log still fill.
@@ -15,6 +15,9 @@ const LEVEL_AFTER: Duration = Duration::from_mins(30);
 /// Each node of the SDK chain grows with its blocks. This one shows how much without Interlock.
 const CONTROL: &str = "an SDK node without Interlock";
 const GUARD_NODES: &str = "guard nodes";
+/// Processes whose name begins alike are judged together.
+const GROUPS: [(&str, &str); 3] =
+    [("guard-", GUARD_NODES), (PAIR_PREFIX, "signers of pairs"), (AGENT_PREFIX, "agents")];
 /// A watermark journal is compacted at 64 MiB, and has some room ahead.
 const JOURNAL_BYTES_MAX: u64 = 70 * 1024 * 1024;
 const MEMORY: &str = "KiB of memory";
@@ -27,7 +30,7 @@ pub(super) struct Sample {
     at: Duration,
     /// A restart changes it.
     process_id: u32,
-    /// All guard nodes have one name, because they replace each other.
+    /// Or its group.
     process: String,
     used: [u64; 3],
 }
@@ -42,7 +45,8 @@ pub(super) fn sample(world: &World, supervisor: &Supervisor) -> Vec<Sample> {
             samples.push(Sample { at: world.began.elapsed(), process_id, process: process.to_owned(), used });
         };
         for station in world.stations() {
-            let process = if station.name.starts_with("guard-") { GUARD_NODES } else { &station.name };
+            let group = GROUPS.iter().find(|(start, _)| station.name.starts_with(start));
+            let process = group.map_or(station.name.as_str(), |(_, group)| group);
             add(process, station.process_id(), &station.disk_root);
         }
         if let Some(node) = world.fleet.sdk.as_ref().map(SdkChain::unguarded_node) {

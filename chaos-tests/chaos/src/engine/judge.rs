@@ -41,6 +41,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     let facts = health::Facts {
         looks: &seen.observed.looks,
         messages: seen.observed.messages.as_deref(),
+        incidents: seen.observed.incidents.as_deref(),
         planned: &seen.observed.planned,
         faults: &outcome.faults,
         keys: &outcome.keys,

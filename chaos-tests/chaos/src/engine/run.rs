@@ -40,6 +40,7 @@ pub(super) struct Observed {
     pub(super) faults: Vec<FaultRecord>,
     pub(super) looks: Vec<Look>,
     pub(super) messages: Option<Vec<health::Message>>,
+    pub(super) incidents: Option<Vec<health::Message>>,
     pub(super) healed: Instant,
     /// When the validators stopped asking. Checking the history of a long run takes minutes more.
     pub(super) ended_ms: u64,
@@ -157,6 +158,7 @@ fn observe(
         (faults, looks, healed, life, rtt.ok().map(|rtt| rtt.median()))
     });
     let messages = health::wait_for_ends(world, Instant::now() + health::promised(&scenario.load));
+    let incidents = health::wait_for_incidents(world);
     let unseen_keys = witness::unseen_keys(world);
     let sdk_blocks = sdk_blocks?;
     let mut of_fleet = Vec::new();
@@ -179,6 +181,7 @@ fn observe(
         faults,
         looks,
         messages,
+        incidents,
         healed,
         ended_ms: world.now_ms(),
         life,

@@ -10,7 +10,7 @@ use super::history::unix_ns;
 use crate::error::ChaosError;
 use crate::load::{Answer, Reply};
 use crate::world::fleet::GENERIC_CHAIN;
-use crate::world::{SIGNER_NAMES, World};
+use crate::world::{World, clone_index, signer_name};
 
 /// One signature that left.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl<'a> Makers<'a> {
     /// Whether the signer next to this validator only forwarded the signature.
     pub(super) fn is_passed_on(&self, answer: &Answer) -> bool {
         let Reply::Signature(signature) = &answer.reply else { return false };
-        let signer = SIGNER_NAMES.get(answer.signer);
+        let signer = (answer.signer < clone_index(0)).then(|| signer_name(answer.signer));
         let makers = self.0.get(signature.as_slice());
         signer.zip(makers).is_some_and(|(signer, makers)| !makers.contains(signer))
     }

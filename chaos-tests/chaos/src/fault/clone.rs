@@ -9,7 +9,7 @@ use super::target::draw_below;
 use super::{InjectError, InjectedFault, copy};
 use crate::error::ChaosError;
 use crate::world::start::{enroll, signer_spec};
-use crate::world::{CLONES, GuardedKey, PROGRAM_STATE, Role, SIGNER_NAMES, Station, World};
+use crate::world::{CLONES, GuardedKey, PROGRAM_STATE, Role, Station, World, clone_index};
 
 /// A process that cannot run ends within this time.
 const STARTS_WITHIN: Duration = Duration::from_millis(500);
@@ -106,8 +106,7 @@ fn start(
             let files = program.unwrap_or(station).disk_root.join(PROGRAM_STATE);
             copy(&files, &home.join(PROGRAM_STATE)).map_err(InjectError::busy)?;
         }
-        let (spec, validator) =
-            world.drive_program(own, SIGNER_NAMES.len() + clone, (signer, &name), &home)?;
+        let (spec, validator) = world.drive_program(own, clone_index(clone), (signer, &name), &home)?;
         world.add_clone_validator(clone, validator);
         specs.push(spec);
     }

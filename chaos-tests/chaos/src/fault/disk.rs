@@ -1,9 +1,12 @@
-//! A slow, full or failing disk. Without simulated disks, a limit on the file size replaces a full disk.
+//! A slow, stalling, full or failing disk. Without simulated disks, a limit on the file size replaces a full disk.
+
+use std::time::{Duration, Instant};
 
 use super::target::InjectedFault as Roles;
 use super::{InjectError, InjectedFault, find};
 use crate::error::ChaosError;
-use crate::scenario::{DiskTrouble, Target};
+use crate::scenario::{DiskTrouble, Stalls, Target};
+use crate::schedule::Scheduled;
 use crate::world::{Station, World};
 
 pub(super) fn strike(
@@ -26,6 +29,33 @@ pub(super) fn strike(
     }))
 }
 
+/// Returns when the fault is over.
+pub(super) fn stall(
+    world: &World,
+    target: Target,
+    Stalls { delay, every }: Stalls,
+    scheduled: &Scheduled,
+) -> Result<InjectedFault, InjectError> {
+    if let Some(reason) = &world.no_disks {
+        return Err(InjectError::Impossible(reason.clone()));
+    }
+    let struck = find(world, target, scheduled.draw)?;
+    let set_stall = |stall| {
+        struck.stations(world).flat_map(|station| &station.disk).for_each(|disk| disk.set_stall(stall))
+    };
+
+    let end = Instant::now() + scheduled.lasts;
+    while Instant::now() < end && !world.is_healing() {
+        set_stall(delay);
+        world.rest(every.min(end.saturating_duration_since(Instant::now())));
+    }
+    set_stall(Duration::ZERO);
+
+    let what =
+        format!("an fsync takes {} ms, every {} ms: {}", delay.as_millis(), every.as_millis(), struck.names);
+    Ok(InjectedFault::act(what, None))
+}
+
 /// Ends the fault. A signer with a failed disk signs nothing until its restart, as the docs say, so this restarts it.
 fn mend(world: &World, struck: &Roles, trouble: DiskTrouble) -> Result<(), ChaosError> {
     for station in struck.stations(world) {
@@ -46,7 +76,7 @@ fn set(station: &Station, trouble: DiskTrouble, is_on: bool) -> Result<(), Chaos
         return if is_on { limited } else { Ok(()) };
     };
     match trouble {
-        DiskTrouble::Slow(sync) => disk.set_slow(if is_on { sync } else { std::time::Duration::ZERO }),
+        DiskTrouble::Slow(sync) => disk.set_slow(if is_on { sync } else { Duration::ZERO }),
         DiskTrouble::Full => disk.set_full(is_on),
         DiskTrouble::Failing => disk.set_failing_writes(is_on),
         DiskTrouble::FailingSync => disk.set_failing_syncs(is_on),

@@ -13,14 +13,16 @@ const CATCH_UP: &str = "25";
 pub(super) fn strike(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
     let busy = |text: &str| InjectError::Busy(text.to_owned());
     let claim = world.claim(&[Role::Members]).ok_or_else(|| busy("another membership change is running"))?;
+    let spare = world.next_spare().ok_or_else(|| busy("no spare node is left"))?;
+    let site = |index: usize| world.nodes.get(index).and_then(|node| world.net.region(node.host()));
+    // With pairs, each site keeps its guard node.
     let voters: Vec<u64> = world
         .members()
         .map_err(InjectError::busy)?
         .into_iter()
-        .filter(|seen| seen.is_voter)
+        .filter(|seen| seen.is_voter && (!world.has_pairs() || site(index_of(seen.id)) == site(spare)))
         .map(|seen| seen.id)
         .collect();
-    let spare = world.next_spare().ok_or_else(|| busy("no spare node is left"))?;
     let old = *voters.get(draw_below(draw, voters.len())).ok_or_else(|| busy("there are no voters"))?;
     let (old_role, new_role) = (Role::Node(index_of(old)), Role::Node(spare));
     let _both = world.claim(&[old_role, new_role]).ok_or_else(|| busy("a node already has another fault"))?;

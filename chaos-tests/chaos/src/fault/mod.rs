@@ -91,6 +91,7 @@ pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFau
         Fault::SlowProcessor(target, stop) => slow::processor(world, *target, *stop, scheduled),
         Fault::SlowValidator(lag) => slow::validator(world, *lag, draw),
         Fault::Disk(target, trouble) => disk::strike(world, *target, *trouble, draw),
+        Fault::StallingDisk(target, stalls) => disk::stall(world, *target, *stalls, scheduled),
         Fault::PowerCut(target) => power::strike(world, *target, draw),
         Fault::Clock(target) => clock::strike(world, *target, draw),
         Fault::RollingRestart => restart::strike(world, scheduled.lasts / 10),
@@ -107,9 +108,9 @@ pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFau
 /// The kinds of faults in a scenario that are impossible here.
 pub(crate) fn not_possible(world: &World, faults: &[Scheduled]) -> Vec<NotPossible> {
     let why = |fault: &Fault| match fault {
-        Fault::PowerCut(_) | Fault::Disk(_, DiskTrouble::Slow(_) | DiskTrouble::FailingSync) => {
-            world.no_disks.clone()
-        }
+        Fault::PowerCut(_)
+        | Fault::StallingDisk(..)
+        | Fault::Disk(_, DiskTrouble::Slow(_) | DiskTrouble::FailingSync) => world.no_disks.clone(),
         Fault::SlowValidator(_) => slow::no_validators(world),
         Fault::Clock(_) => clock::not_possible(),
         _ => None,

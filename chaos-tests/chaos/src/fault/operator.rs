@@ -3,7 +3,7 @@
 use super::target::{draw_below, reason};
 use super::{InjectError, InjectedFault};
 use crate::random::mix;
-use crate::world::{SIGNER_NAMES, World};
+use crate::world::{World, signer_name};
 
 /// Several operators at the same time, each with a different target. Their answers do not matter here: successful or
 /// refused, the failover must be safe.
@@ -16,7 +16,7 @@ pub(super) fn failover(
     let key = &world.keys[draw_below(draw, world.keys.len())];
     let orders: Vec<&str> = (0..u64::from(operators))
         .map(|operator| {
-            SIGNER_NAMES[key.signers[draw_below(mix(draw).wrapping_add(operator), key.signers.len())]]
+            signer_name(key.signers[draw_below(mix(draw).wrapping_add(operator), key.signers.len())])
         })
         .collect();
     let answers: Vec<String> = std::thread::scope(|scope| {

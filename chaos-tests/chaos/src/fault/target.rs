@@ -2,7 +2,7 @@
 
 use crate::fault::InjectError;
 use crate::scenario::Target;
-use crate::world::{Claim, Role, Station, World, signer_name};
+use crate::world::{Claim, REGIONS, Role, Station, World, signer_name};
 
 /// The affected processes. No other fault can affect them meanwhile.
 #[derive(Debug)]
@@ -50,12 +50,22 @@ fn find_roles(
                 vec![Role::Validator(*index)]
             })
         }
-        Target::Everything => [nodes(world), all_signers(world)].concat(),
+        Target::Everything => everything(world),
+        Target::Agent => vec![pick(&agents(world), draw)?],
+        Target::Site => {
+            let site = Some(REGIONS[draw_below(draw, REGIONS.len())]);
+            let is_there =
+                |role: &Role| world.station(*role).is_some_and(|it| world.net.region(it.host()) == site);
+            everything(world).into_iter().filter(is_there).collect()
+        }
     };
     // An agent has the faults of the signer on its host.
-    let agents = (0..world.agents.len()).filter(|index| roles.contains(&Role::Signer(*index)));
-    let agents: Vec<Role> = agents.map(Role::Agent).collect();
-    roles.extend(agents);
+    for (index, agent) in world.agents.iter().enumerate() {
+        let shares_host = agent.host() == signer_name(index) && roles.contains(&Role::Signer(index));
+        if shares_host && !roles.contains(&Role::Agent(index)) {
+            roles.push(Role::Agent(index));
+        }
+    }
     let programs = programs.filter(|index| with_programs && roles.contains(&Role::Signer(*index)));
     let programs: Vec<Role> = programs.map(Role::Program).collect();
     roles.extend(programs);
@@ -78,6 +88,14 @@ pub(crate) fn nodes(world: &World) -> Vec<Role> {
 fn signers(world: &World) -> Vec<Role> {
     let signers = world.signers.iter().enumerate().filter(|(_, signer)| signer.is_wanted());
     signers.map(|(index, _)| Role::Signer(index)).collect()
+}
+
+fn agents(world: &World) -> Vec<Role> {
+    (0..world.agents.len()).map(Role::Agent).collect()
+}
+
+fn everything(world: &World) -> Vec<Role> {
+    [nodes(world), all_signers(world), agents(world)].concat()
 }
 
 /// All signers, including those of Ethereum keys.

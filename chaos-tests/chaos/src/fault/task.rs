@@ -9,7 +9,7 @@ use super::{InjectError, InjectedFault, find};
 use crate::error::ChaosError;
 use crate::health;
 use crate::scenario::{Target, Task};
-use crate::world::{Role, Station, World};
+use crate::world::{REGIONS, Role, Station, World};
 
 /// How long a signer may take to end normally.
 const END_GRACE: Duration = Duration::from_secs(10);
@@ -55,16 +55,26 @@ fn upgrade(world: &World) -> Result<(), ChaosError> {
         await_health(world);
     }
 
-    for signer in &world.signers {
-        restart_without_leases(world, signer)?;
+    for wave in waves(world, &world.signers) {
+        wave.into_iter().try_for_each(|signer| restart_without_leases(world, signer))?;
         await_health(world);
     }
     // An agent returns its lease when it stops, and Ethereum keys have none.
-    for signer in world.agents.iter().chain(&world.ethereum.signers) {
-        restart(world, signer)?;
+    for wave in [waves(world, &world.agents), waves(world, &world.ethereum.signers)].concat() {
+        wave.into_iter().try_for_each(|signer| restart(world, signer))?;
         await_health(world);
     }
-    world.insist("newer rules", &["cluster", "raise-rules", "--newest"]).map(drop)
+    world.insist("newer rules", &["cluster", "raise-rules", "--newest"])?;
+    world.name_primaries()
+}
+
+/// Groups that can restart without a wait in between. A pair is never on one site.
+fn waves<'a>(world: &World, stations: &'a [Station]) -> Vec<Vec<&'a Station>> {
+    if !world.has_pairs() {
+        return stations.iter().map(|station| vec![station]).collect();
+    }
+    let on_site = |site| stations.iter().filter(|it| world.net.region(it.host()) == Some(site)).collect();
+    REGIONS.map(on_site).into()
 }
 
 fn restart_without_leases(world: &World, signer: &Station) -> Result<(), ChaosError> {

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::expected::{Expected, JudgedKey, expected, slow_in_fleet};
 use super::messages::{self, Message};
-use super::{Look, PLACES, Shown};
+use super::{Look, PLACES, Shown, pages};
 use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
-use crate::scenario::LoadPlan;
+use crate::scenario::{Fault, LoadPlan};
 use crate::schedule::Scheduled;
 
 /// The status page lists only the first problems of each kind. With more keys, only the webhook must name each.
@@ -16,6 +16,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
     /// `None`: the scenario has no webhook.
     pub(crate) messages: Option<&'a [Message]>,
+    /// `None`: it has no receiver of incidents.
+    pub(crate) incidents: Option<&'a [Message]>,
     pub(crate) planned: &'a [Scheduled],
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) keys: &'a [KeyOutcome],
@@ -54,6 +56,9 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
         }
     }
     for text in facts.messages.iter().flat_map(|sent| messages::judge(sent, facts)) {
+        add(None, text);
+    }
+    for text in facts.incidents.iter().flat_map(|sent| pages::judge(sent, facts)) {
         add(None, text);
     }
     if let Some(look) = facts.looks.iter().find(|look| facts.is_quiet(look.at_ms) && !look.is_well()) {
@@ -106,9 +111,9 @@ impl Facts<'_> {
 
     /// Whether all that happened shortly before was the planned work of an operator.
     pub(super) fn follows_only_tasks(&self, at_ms: u64) -> bool {
-        let is_task = |number| self.planned.iter().any(|it| it.number == number && it.fault.is_planned());
         let mut near = self.spans().filter(|(_, from, to)| (*from..to + self.promised_ms).contains(&at_ms));
-        at_ms >= self.promised_ms && near.all(|(fault, ..)| is_task(fault.number))
+        at_ms >= self.promised_ms
+            && near.all(|(fault, ..)| self.planned(fault).is_some_and(Fault::is_planned))
     }
 
     /// Another fault can hide this one. Without a leader, for example, nothing is known about signers.
@@ -116,12 +121,15 @@ impl Facts<'_> {
         self.spans().filter(|(_, from, to)| *from < to_ms && *to > from_ms).count() == 1
     }
 
+    pub(super) fn planned(&self, fault: &FaultRecord) -> Option<&Fault> {
+        self.planned.iter().find(|planned| planned.number == fault.number).map(|planned| &planned.fault)
+    }
+
     pub(super) fn expected(&self, fault: &FaultRecord) -> Vec<Expected> {
-        let planned = self.planned.iter().find(|planned| planned.number == fault.number);
-        let Some(planned) = planned else { return Vec::new() };
-        let mut all = expected(&planned.fault, &fault.what, self.judged_keys);
+        let Some(planned) = self.planned(fault) else { return Vec::new() };
+        let mut all = expected(planned, &fault.what, self.judged_keys);
         if self.is_fleet {
-            all.extend(slow_in_fleet(&planned.fault, &fault.what, self.judged_keys));
+            all.extend(slow_in_fleet(planned, &fault.what, self.judged_keys));
         }
         all
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Facts, Shown};
 
 /// How much later than `status` the webhook may report a problem.
-const DELAY_MS: u64 = 15_000;
+pub(super) const DELAY_MS: u64 = 15_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Message {

@@ -3,6 +3,7 @@
 mod expected;
 mod judge;
 mod messages;
+mod pages;
 mod receiver;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,7 @@ pub(crate) use expected::{JudgedKey, KeyKind, KeySigner};
 pub(crate) use judge::{Facts, judge, promised};
 pub(crate) use messages::Message;
 pub(crate) use receiver::Receiver;
-pub(crate) use watch::{wait_for_ends, wait_until_well, watch};
+pub(crate) use watch::{wait_for_ends, wait_for_incidents, wait_until_well, watch};
 
 /// One problem, as the product shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -19,24 +19,42 @@ const TAKE_OVER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
-    posts: Arc<Mutex<Vec<(Instant, Value)>>>,
+    /// Each problem, and the signs of life.
+    pub(super) problems: Posts,
+    /// Only a fleet with pairs sends them.
+    pub(super) incidents: Posts,
 }
+
+#[derive(Debug, Default)]
+pub(super) struct Posts(Arc<Mutex<Vec<(Instant, Value)>>>);
 
 impl Receiver {
     /// Listens in the network of the calling thread. Returns the sections for a guard node there.
-    pub(crate) fn listen(&self) -> String {
-        let posts = Arc::clone(&self.posts);
+    pub(crate) fn listen(&self, with_incidents: bool) -> String {
+        let section = self.problems.listen();
+        let mut text =
+            format!("{section}severity = \"warning\"\n{section}format = \"heartbeat\"\nevery_seconds = 2\n");
+        if with_incidents {
+            text += &format!("{}severity = \"warning\"\nincidents = true\n", self.incidents.listen());
+        }
+        text
+    }
+}
+
+impl Posts {
+    /// Returns the start of a section.
+    fn listen(&self) -> String {
+        let posts = Arc::clone(&self.0);
         let server = Server::start(move |request| {
             posts.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), request.json()));
             response("204 No Content", "")
         });
-        let section = format!("\n[[webhook]]\nurl = {:?}\n", server.url());
-        format!("{section}severity = \"warning\"\n{section}format = \"heartbeat\"\nevery_seconds = 2\n")
+        format!("\n[[webhook]]\nurl = {:?}\n", server.url())
     }
 
     /// The starts and ends so far, without retries and reminders.
     pub(super) fn messages(&self, world: &World) -> Vec<Message> {
-        let posts = self.posts.lock().unwrap_or_else(PoisonError::into_inner);
+        let posts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut messages = Vec::new();
         let mut ids = BTreeSet::new();
         let mut last_sent = BTreeMap::new();

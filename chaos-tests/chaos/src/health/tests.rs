@@ -15,7 +15,7 @@ fn run(
     seconds: &Range<u64>,
     places: usize,
     gaps: Vec<Gap>,
-    messages: Option<&[Message]>,
+    [messages, incidents]: [Option<&[Message]>; 2],
 ) -> (Vec<HealthRecord>, Vec<String>) {
     let problem = Shown { kind: "node_down".into(), about: about.into(), text: "dead".into() };
     let look = |second: u64| Look {
@@ -38,6 +38,7 @@ fn run(
     let facts = Facts {
         looks: &(0..200).map(look).collect::<Vec<_>>(),
         messages,
+        incidents,
         planned: &[Scheduled { number: 1, at, lasts: at, fault, draw: 0 }],
         faults: &[happened],
         keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
@@ -54,7 +55,7 @@ fn run(
 fn a_fault_that_is_named_in_time_is_in_the_table() {
     let text = Some("guard node 2: dead".to_owned());
     let record = HealthRecord { fault: 1, reported_after_ms: Some(5_000), text, well_after_ms: Some(2_000) };
-    assert_eq!(run("guard node 2", &(45..92), 3, Vec::new(), None), (vec![record], Vec::new()));
+    assert_eq!(run("guard node 2", &(45..92), 3, Vec::new(), [None; 2]), (vec![record], Vec::new()));
 }
 
 #[test]
@@ -69,7 +70,7 @@ fn each_broken_promise_is_a_violation() {
         ("guard node 2", 39..92, 3, vec![], "there was no fault at 39000 ms"),
         ("guard node 2", 45..92, 3, vec![outage], "no signature after 120000 ms"),
     ] {
-        let (_, violations) = run(about, &seconds, places, gaps, None);
+        let (_, violations) = run(about, &seconds, places, gaps, [None; 2]);
         assert!(violations.len() == 1 && violations[0].starts_with(expected), "{expected}: {violations:?}");
     }
 }
@@ -108,18 +109,35 @@ fn the_webhook_must_send_one_start_in_time_and_one_end() {
         (&[(65, "warning"), (92, "warning_over"), (93, "warning_over")], Some("an end without a start")),
         (&[(35, "warning"), (92, "warning_over")], Some("a start without a fault")),
     ] {
-        let problem = Shown { kind: "node_down".into(), about: "guard node 2".into(), text: "dead".into() };
-        let message = |&(second, kind): &(u64, &str)| Message {
-            at_ms: second * 1_000,
-            kind: kind.into(),
-            problem: problem.clone(),
-        };
-        let messages: Vec<_> = sent.iter().map(message).collect();
-
-        let (_, violations) = run("guard node 2", &(45..92), 3, Vec::new(), Some(&messages));
+        let (_, violations) = run("guard node 2", &(45..92), 3, Vec::new(), [Some(&messages(sent)), None]);
         assert_eq!(violations.len(), expected.iter().len(), "{sent:?}: {violations:?}");
         assert!(expected.is_none_or(|text| violations[0].contains(text)), "{sent:?}: {violations:?}");
     }
+}
+
+#[test]
+fn one_outage_must_give_one_page_and_one_end() {
+    for (sent, expected) in [
+        (&[(60, "warning"), (70, "warning_over"), (70, "alarm"), (150, "alarm_over")][..], None),
+        (&[], Some("paged no one")),
+        (&[(60, "alarm")], Some("had no end")),
+        (&[(60, "alarm"), (90, "alarm_over"), (95, "alarm"), (160, "alarm_over")], Some("may page 1 times")),
+    ] {
+        let (_, violations) = run("guard node 2", &(45..92), 3, Vec::new(), [None, Some(&messages(sent))]);
+        assert_eq!(violations.len(), expected.iter().len(), "{sent:?}: {violations:?}");
+        assert!(expected.is_none_or(|text| violations[0].contains(text)), "{sent:?}: {violations:?}");
+    }
+}
+
+/// Each is about the dead guard node, and has a second and a kind.
+fn messages(sent: &[(u64, &str)]) -> Vec<Message> {
+    let problem = Shown { kind: "node_down".into(), about: "guard node 2".into(), text: "dead".into() };
+    let message = |&(second, kind): &(u64, &str)| Message {
+        at_ms: second * 1_000,
+        kind: kind.into(),
+        problem: problem.clone(),
+    };
+    sent.iter().map(message).collect()
 }
 
 #[test]

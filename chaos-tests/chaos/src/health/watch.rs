@@ -7,11 +7,14 @@ use interlock_testkit::process::RunError;
 use serde_json::Value;
 
 use super::messages::{Message, open};
+use super::receiver::Posts;
 use super::{Look, Shown};
 use crate::error::ChaosError;
 use crate::world::{Supervisor, World};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// One minute without a problem, and the time for the post.
+const INCIDENT_ENDS_WITHIN: Duration = Duration::from_secs(75);
 /// The node may be paused just after `status` named it.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -38,13 +41,22 @@ pub(crate) fn wait_until_well(world: &World, deadline: Instant) -> Look {
 
 /// Returns the messages of the webhook when each start has its end, or after the deadline.
 pub(crate) fn wait_for_ends(world: &World, deadline: Instant) -> Option<Vec<Message>> {
-    let receiver = world.receiver.as_ref()?;
+    Some(ended(world, &world.receiver.as_ref()?.problems, deadline))
+}
+
+/// The same for incidents. They end later than their problems.
+pub(crate) fn wait_for_incidents(world: &World) -> Option<Vec<Message>> {
+    let receiver = world.receiver.as_ref().filter(|_| world.has_pairs())?;
+    Some(ended(world, &receiver.incidents, Instant::now() + INCIDENT_ENDS_WITHIN))
+}
+
+fn ended(world: &World, posts: &Posts, deadline: Instant) -> Vec<Message> {
     loop {
         // A new leader sends its first sign of life within this time.
         std::thread::sleep(3 * LOOK_EVERY);
-        let messages = receiver.messages(world);
+        let messages = posts.messages(world);
         if Instant::now() >= deadline || open(&messages).is_empty() {
-            return Some(messages);
+            return messages;
         }
     }
 }

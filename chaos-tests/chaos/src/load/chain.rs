@@ -16,7 +16,7 @@ use interlock_toychain::{Rpc, VerifyingKey};
 
 use super::answers::Place;
 use super::clock::ChainClock;
-use crate::random::mix;
+use crate::random::{is_chance, mix};
 
 /// Our index among the validators. It is not signed.
 const VALIDATOR_INDEX: i32 = 3;
@@ -33,6 +33,8 @@ const BRANCH_FLAVOURS: u64 = 1 << 20;
 pub(crate) struct ChainPlan {
     pub(crate) height: Duration,
     pub(crate) step: Duration,
+    /// Each validator node is always late by its own part of this time.
+    pub(crate) lag_max: Duration,
     /// The share of heights at which validators request different blocks, and the probability for each validator.
     pub(crate) disagreement: f64,
     pub(crate) seed: u64,
@@ -126,6 +128,12 @@ impl Chain {
         Self { clock, plan, chain_id: chain_id.to_owned(), validator_address, rpc }
     }
 
+    /// How late the node beside this signer is now.
+    pub(super) fn lag(&self, signer: usize) -> Duration {
+        let thousandths = (mix(self.plan.seed ^ mix(signer as u64)) % 1_000) as u32;
+        self.clock.lag(signer) + self.plan.lag_max * thousandths / 1_000
+    }
+
     /// Where the chain is.
     pub(crate) fn now(&self) -> Number {
         self.at(Instant::now())
@@ -217,12 +225,6 @@ impl Chain {
     }
 }
 
-/// Whether a random number falls into this share.
-#[allow(clippy::cast_precision_loss, reason = "a chance needs no more than 53 bits")]
-pub(crate) fn is_chance(draw: u64, share: f64) -> bool {
-    (draw >> 11) as f64 / (1_u64 << 53) as f64 <= share && share > 0.0
-}
-
 fn count(whole: Duration, part: Duration) -> u64 {
     u64::try_from(whole.as_nanos() / part.as_nanos().max(1)).unwrap_or(u64::MAX)
 }
@@ -244,7 +246,11 @@ mod tests {
     fn chain(disagreement: f64) -> Chain {
         let key = SigningKey::from_bytes(&[1; 32]).verifying_key();
         let (height, step) = (Duration::from_millis(800), Duration::from_millis(80));
-        Chain::begin("c", &key, ChainPlan { height, step, disagreement, seed: 4, is_public: false })
+        Chain::begin(
+            "c",
+            &key,
+            ChainPlan { height, step, lag_max: Duration::ZERO, disagreement, seed: 4, is_public: false },
+        )
     }
 
     #[test]

@@ -21,11 +21,10 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::answers::{Answers, Open, Place, Reply};
-use super::chain::is_chance;
 use super::clock::Requests;
 use super::duties::{Duty, GENESIS_VALIDATORS_ROOT, Network};
 use super::validator::Life;
-use crate::random::mix;
+use crate::random::{is_chance, mix};
 
 /// The shortest time limit of any real client for a duty, with all its attempts.
 const DUTY_TIMEOUT: Duration = Duration::from_secs(3);

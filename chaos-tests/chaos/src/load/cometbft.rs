@@ -15,10 +15,10 @@ use interlock_privval::{
 use interlock_toychain::SigningKey;
 
 use super::answers::{Answers, Open, Reply};
-use super::chain::{Chain, Number, Payload, Step, is_chance};
+use super::chain::{Chain, Number, Payload, Step};
 use super::clock::Requests;
 use super::validator::Life;
-use crate::random::mix;
+use crate::random::{is_chance, mix};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Like a CometBFT node, it waits this long for an answer.
@@ -75,7 +75,7 @@ impl CometbftNode {
         let validator = self.signer as u64;
         let mut asked: Option<Number> = None;
         loop {
-            let lag = self.chain.clock.lag(self.signer);
+            let lag = self.chain.lag(self.signer);
             let number = self.chain.at(Instant::now().checked_sub(lag).unwrap_or(self.chain.clock.began));
             // A node that becomes late does not go back.
             if asked == Some(number) || (asked > Some(number) && !lag.is_zero()) {

@@ -13,9 +13,8 @@ use interlock_checker::Digest;
 use interlock_testkit::ethereum::{Attestation, Block};
 use serde_json::Value;
 
-use super::chain::is_chance;
 use super::clock::ChainClock;
-use crate::random::mix;
+use crate::random::{is_chance, mix};
 
 /// Epoch in which the keys are added. Their signatures start after it.
 pub(crate) const FIRST_EPOCH: u64 = 10;

@@ -19,6 +19,10 @@ pub enum Target {
     Validator,
     /// All guard nodes and all signers.
     Everything,
+    /// A random agent.
+    Agent,
+    /// All guard nodes, signers and agents of a random region.
+    Site,
 }
 
 /// The shape of a network partition.
@@ -89,6 +93,14 @@ pub struct SlowLink {
     pub is_site: bool,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stalls {
+    /// How long one sync takes.
+    pub delay: Duration,
+    /// From one stall to the next.
+    pub every: Duration,
+}
+
 /// Planned work of an operator, by the manual.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Task {
@@ -119,6 +131,8 @@ pub enum Fault {
     SlowValidator(Duration),
     /// Trouble with the disk of a node or a signer.
     Disk(Target, DiskTrouble),
+    /// Now and then, one sync is slow.
+    StallingDisk(Target, Stalls),
     /// A power cut: the process is killed immediately, and unsynced data is lost. It restarts at the end of the fault.
     PowerCut(Target),
     /// A restart with monotonic clocks that are hours ahead.
@@ -151,7 +165,7 @@ pub enum Fault {
 }
 
 impl Target {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Leader,
         Self::Node,
         Self::AllNodes,
@@ -161,6 +175,8 @@ impl Target {
         Self::LeaderAndHolder,
         Self::Validator,
         Self::Everything,
+        Self::Agent,
+        Self::Site,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -174,6 +190,8 @@ impl Target {
             Self::LeaderAndHolder => "leader-and-holder",
             Self::Validator => "validator",
             Self::Everything => "everything",
+            Self::Agent => "agent",
+            Self::Site => "site",
         }
     }
 }
@@ -207,7 +225,7 @@ impl Shape {
 }
 
 impl Fault {
-    pub(crate) const KINDS: [&'static str; 25] = [
+    pub(crate) const KINDS: [&'static str; 26] = [
         "kill",
         "pause",
         "partition",
@@ -216,6 +234,7 @@ impl Fault {
         "slow-processor",
         "slow-validator",
         "slow-disk",
+        "stalling-disk",
         "full-disk",
         "failing-disk",
         "failing-sync",
@@ -264,6 +283,7 @@ impl Fault {
             Self::SlowProcessor(..) => "slow-processor",
             Self::SlowValidator(_) => "slow-validator",
             Self::Disk(_, DiskTrouble::Slow(_)) => "slow-disk",
+            Self::StallingDisk(..) => "stalling-disk",
             Self::Disk(_, DiskTrouble::Full) => "full-disk",
             Self::Disk(_, DiskTrouble::Failing) => "failing-disk",
             Self::Disk(_, DiskTrouble::FailingSync) => "failing-sync",

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target, Task};
+use super::fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Stalls, Target, Task};
 use super::span::Span;
-use super::{ClusterPlan, FixedFault, Floors, LoadPlan, RandomFaults, Scenario, ScenarioError};
+use super::{ClusterPlan, FixedFault, Floors, LoadPlan, RandomFaults, SIGNERS_MAX, Scenario, ScenarioError};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -55,6 +55,8 @@ struct Load {
     slot: Span,
     every_kind: bool,
     fleet: bool,
+    pairs: bool,
+    identity_leases: usize,
 }
 
 #[derive(Debug, Deserialize)]
@@ -79,6 +81,8 @@ struct FloorsOfFile {
 struct RandomOfFile {
     pause: [Span; 2],
     lasts: [Span; 2],
+    #[serde(default)]
+    overlap: f64,
     #[serde(rename = "fault")]
     faults: Vec<FaultOfFile>,
 }
@@ -95,6 +99,7 @@ struct FaultOfFile {
     target: Option<String>,
     shape: Option<String>,
     delay: Option<Span>,
+    every: Option<Span>,
     jitter: Option<Span>,
     loss: Option<f64>,
     duplicate: Option<f64>,
@@ -134,6 +139,8 @@ impl Default for Load {
             slot: ms(1_000),
             every_kind: false,
             fleet: false,
+            pairs: false,
+            identity_leases: 0,
         }
     }
 }
@@ -212,7 +219,9 @@ fn check_added_chain(load: &LoadPlan, fixed: &[FixedFault], faults: &[&Fault]) -
     let adds = |fault: &Fault| *fault == Fault::Task(Task::AddChain);
     let is_early =
         fixed.first().is_some_and(|first| adds(&first.fault) && first.at <= Duration::from_secs(10));
-    let allowed = usize::from(is_early && load.keys > load.signers && !faults.contains(&&Fault::LoseGuard));
+    let allowed = usize::from(
+        is_early && load.keys > load.keys_for_all_signers() && !faults.contains(&&Fault::LoseGuard),
+    );
     if faults.iter().filter(|fault| adds(fault)).count() <= allowed {
         return Ok(());
     }
@@ -294,9 +303,11 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
         let (one, other) = (text("height", height), text("step", step));
         return Err(ScenarioError::Together { one, other, why: "a height has at least two steps" });
     }
+    check_pairs(file)?;
+    let signers_max = if file.pairs { SIGNERS_MAX } else { 4 };
     Ok(LoadPlan {
         keys: within("load.keys", file.keys, 1..=100)?,
-        signers: within("load.signers", file.signers, if file.every_kind { 3 } else { 2 }..=4)?,
+        signers: within("load.signers", file.signers, if file.every_kind { 3 } else { 2 }..=signers_max)?,
         height,
         step,
         disagreement: share("load.disagreement", file.disagreement)?,
@@ -306,7 +317,26 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
         slot: time("load.slot", file.slot, 100..=12_000)?,
         every_kind: file.every_kind,
         fleet: file.fleet,
+        pairs: file.pairs,
+        identity_leases: within("load.identity_leases", file.identity_leases, 0..=50)?,
     })
+}
+
+fn check_pairs(file: &Load) -> Result<(), ScenarioError> {
+    let (one, other, why) = if !file.pairs {
+        if file.identity_leases == 0 {
+            return Ok(());
+        }
+        ("load.identity_leases", "load.pairs = false".to_owned(), "only pairs have hosts of their own")
+    } else if !file.fleet || !file.every_kind {
+        ("load.pairs", "this load".to_owned(), "set fleet and every_kind too")
+    } else if file.signers % 2 == 1 || file.keys < file.signers / 2 {
+        let other = format!("{} signers with {} keys", file.signers, file.keys);
+        ("load.pairs", other, "use an even number of signers, and at least one key for each pair")
+    } else {
+        return Ok(());
+    };
+    Err(ScenarioError::Together { one: one.to_owned(), other, why })
 }
 
 fn fixed(index: usize, file: &FaultOfFile) -> Result<FixedFault, ScenarioError> {
@@ -337,7 +367,7 @@ fn random(file: &RandomOfFile) -> Result<RandomFaults, ScenarioError> {
         weighted.push((weight, fault(&place, entry)?));
     }
     let (pause, lasts) = (range("pause", file.pause, 50)?, range("lasts", file.lasts, 0)?);
-    Ok(RandomFaults { pause, lasts, weighted })
+    Ok(RandomFaults { pause, lasts, weighted, overlap: share("random.overlap", file.overlap)? })
 }
 
 /// Accepts only the fields that belong to the kind.
@@ -348,6 +378,7 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
             &["target"]
         }
         "slow-disk" | "slow-processor" => &["target", "delay"],
+        "stalling-disk" => &["target", "delay", "every"],
         "slow-link" => &["target", "delay", "kbit_per_s", "direction", "site"],
         "slow-validator" => &["delay"],
         "partition" => &["shape"],
@@ -361,6 +392,7 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         ("target", file.target.is_some()),
         ("shape", file.shape.is_some()),
         ("delay", file.delay.is_some()),
+        ("every", file.every.is_some()),
         ("jitter", file.jitter.is_some()),
         ("loss", file.loss.is_some()),
         ("duplicate", file.duplicate.is_some()),
@@ -384,6 +416,7 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         "slow-processor" => Fault::SlowProcessor(with_disk(place, target()?)?, slow(place, file)?),
         "slow-validator" => Fault::SlowValidator(slow(place, file)?),
         "slow-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Slow(slow(place, file)?)),
+        "stalling-disk" => Fault::StallingDisk(with_disk(place, target()?)?, stalls(place, file)?),
         "full-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Full),
         "failing-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Failing),
         "failing-sync" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::FailingSync),
@@ -435,6 +468,11 @@ fn shape(place: &str, file: &FaultOfFile) -> Result<Shape, ScenarioError> {
 fn slow(place: &str, file: &FaultOfFile) -> Result<Duration, ScenarioError> {
     let delay = file.delay.unwrap_or(Span(Duration::from_millis(100)));
     time(&format!("{place}: delay"), delay, 1..=600_000)
+}
+
+fn stalls(place: &str, file: &FaultOfFile) -> Result<Stalls, ScenarioError> {
+    let every = file.every.unwrap_or(Span(Duration::from_secs(5)));
+    Ok(Stalls { delay: slow(place, file)?, every: time(&format!("{place}: every"), every, 100..=600_000)? })
 }
 
 fn slow_link(place: &str, file: &FaultOfFile) -> Result<SlowLink, ScenarioError> {

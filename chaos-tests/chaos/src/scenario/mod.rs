@@ -13,9 +13,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use error::ScenarioError;
-pub use fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target, Task};
+pub use fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Stalls, Target, Task};
 pub use presets::{PRESETS, Preset, preset};
 pub use program::OwnProgram;
+
+/// Most signers of a fleet with pairs.
+pub(crate) const SIGNERS_MAX: usize = 120;
+/// With pairs, the heights of the chains last this many tenths of `load.height`, in turn.
+const HEIGHT_TENTHS: [u32; 8] = [10, 60, 4, 60, 120, 60, 10, 60];
 
 /// A checked scenario.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,7 +68,7 @@ pub struct ClusterPlan {
 pub struct LoadPlan {
     /// One to a hundred.
     pub keys: usize,
-    /// Two to four. Each key belongs to two of them.
+    /// Two to four, or more with `pairs`. Each key belongs to two of them.
     pub signers: usize,
     /// How long a height lasts.
     pub height: Duration,
@@ -81,6 +86,11 @@ pub struct LoadPlan {
     pub every_kind: bool,
     /// The chains behave like public ones, and the run is judged as an operator would: see `engine/fleet.rs`.
     pub fleet: bool,
+    /// A fleet in which signers form fixed pairs with a primary, on sites with a name. Chains and nodes differ in
+    /// speed.
+    pub pairs: bool,
+    /// Further keys with an identity lease, each on two hosts of its own.
+    pub identity_leases: usize,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -99,6 +109,8 @@ pub struct RandomFaults {
     pub lasts: (Duration, Duration),
     /// The faults with their weights.
     pub weighted: Vec<(u32, Fault)>,
+    /// The share of unplanned faults during which a second one happens.
+    pub overlap: f64,
 }
 
 /// What must happen at least in a run of one minute. Other durations need a proportional share.
@@ -160,7 +172,32 @@ impl Scenario {
 impl LoadPlan {
     /// How long a height of the chain with this index lasts.
     pub(crate) fn height_of(&self, index: usize) -> Duration {
+        if self.pairs {
+            return self.height * HEIGHT_TENTHS[index % HEIGHT_TENTHS.len()] / 10;
+        }
         if self.fleet && index % 2 == 1 { self.height * 6 } else { self.height }
+    }
+
+    /// A chain with shorter heights has shorter steps too.
+    pub(crate) fn step_of(&self, index: usize) -> Duration {
+        let height = self.height_of(index);
+        if height < self.height { self.step.mul_f64(height.div_duration_f64(self.height)) } else { self.step }
+    }
+
+    /// How late a validator node of this chain can be without a fault.
+    pub(crate) fn lag_max_of(&self, index: usize) -> Duration {
+        if self.pairs { self.height_of(index) / 5 } else { Duration::ZERO }
+    }
+
+    /// The indexes of the signers of a key, highest priority first.
+    pub(crate) fn signers_of(&self, key: usize) -> [usize; 2] {
+        let first = if self.pairs { key * 2 } else { key };
+        [first % self.signers, (first + 1) % self.signers]
+    }
+
+    /// With this many keys, each signer has one.
+    fn keys_for_all_signers(&self) -> usize {
+        if self.pairs { self.signers / 2 } else { self.signers }
     }
 }
 

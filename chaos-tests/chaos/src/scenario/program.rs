@@ -58,8 +58,16 @@ impl Scenario {
         self.floors.duties = 0;
         self.missed_blocks_budget = None;
         self.cluster.window_heights = 0;
-        self.load =
-            LoadPlan { keys: 1, signers: 2, ethereum_keys: 0, every_kind: false, fleet: false, ..self.load };
+        self.load = LoadPlan {
+            keys: 1,
+            signers: 2,
+            ethereum_keys: 0,
+            every_kind: false,
+            fleet: false,
+            pairs: false,
+            identity_leases: 0,
+            ..self.load
+        };
         self.program = Some(program);
         Ok(self)
     }

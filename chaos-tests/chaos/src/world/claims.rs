@@ -12,7 +12,7 @@ pub(crate) enum Role {
     Signer(usize),
     /// The signer of Ethereum keys on the same host.
     EthereumSigner(usize),
-    /// The agent on the same host.
+    /// An agent, by index.
     Agent(usize),
     /// The user's program on the same host.
     Program(usize),

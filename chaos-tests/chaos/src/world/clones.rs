@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use interlock_privval::Address;
 
-use super::plan::{CLONES, SIGNER_NAMES};
+use super::plan::{CLONES, clone_index};
 use super::{GuardedKey, World};
 use crate::error::ChaosError;
 use crate::load::witness::WatchedNode;
@@ -45,10 +45,7 @@ impl World {
     /// Starts the validators of a clone, on the host with this index.
     pub(crate) fn start_clone_validators(&self, host: usize, keys: &[&GuardedKey]) -> Result<(), ChaosError> {
         for key in keys.iter().filter(|key| !key.is_generic) {
-            self.add_clone_validator(
-                host,
-                self.start_validator(CLONES[host], SIGNER_NAMES.len() + host, key)?,
-            );
+            self.add_clone_validator(host, self.start_validator(CLONES[host], clone_index(host), key)?);
         }
         Ok(())
     }
@@ -60,7 +57,7 @@ impl World {
 
     /// Starts the client for a clone of a signer of Ethereum keys.
     pub(crate) fn start_clone_client(&self, host: usize) -> Result<(), ChaosError> {
-        let client = self.start_client(CLONES[host], SIGNER_NAMES.len() + host)?;
+        let client = self.start_client(CLONES[host], clone_index(host))?;
         self.add_clone_validator(host, client);
         Ok(())
     }

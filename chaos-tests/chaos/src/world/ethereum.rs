@@ -162,7 +162,12 @@ impl World {
             "\n[ethereum]\nnetwork = {network:?}\ngenesis_validators_root = {GENESIS_VALIDATORS_ROOT:?}\nlisten = {ADDRESS:?}\n\
              key_configurations = {keys:?}\n"
         );
-        Ok(self.files.write_signer((name, process), state, self.files.listed_guards(), &ethereum)?)
+        Ok(self.files.write_signer(
+            (name, process),
+            state,
+            self.files.listed_guards(),
+            &(self.files.region(name) + &ethereum),
+        )?)
     }
 
     /// Starts a client for all Ethereum keys on a host. `index` is the signer or clone on that host.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 
 use super::keys::GuardedKey;
+use super::plan::hosts;
 use crate::error::ChaosError;
 use crate::load::witness::witness_section;
 use crate::scenario::Scenario;
@@ -61,6 +62,8 @@ pub(crate) struct Files {
     adds_chain: bool,
     /// The sections `[failover]` and `[timing]` of the guard nodes.
     settings: String,
+    /// The region of each host. Empty if the configurations name none.
+    regions: BTreeMap<String, String>,
     /// Their sections `[[webhook]]`, by node ID.
     pub(super) webhooks: BTreeMap<u64, String>,
     /// The program under test. Before an upgrade, `program` is a link to another one.
@@ -101,8 +104,10 @@ impl Files {
              election_timeout_max_ms = {most}\n"
         );
         let settings = if scenario.cluster.default_settings { String::new() } else { settings };
+        let hosts = hosts(scenario).into_iter().filter(|_| scenario.load.pairs);
         Ok(Self {
             cluster,
+            regions: hosts.map(|host| (host.name, host.region)).collect(),
             members,
             founders,
             lists_spares: scenario.lists_spares(),
@@ -118,6 +123,15 @@ impl Files {
     pub(super) fn install_newest(&self) -> Result<(), ChaosError> {
         self.is_older.store(false, Ordering::Release);
         install(&self.newest, &self.home).map(drop)
+    }
+
+    pub(super) fn is_older(&self) -> bool {
+        self.is_older.load(Ordering::Acquire)
+    }
+
+    /// The line for a configuration on this host, if any.
+    pub(super) fn region(&self, host: &str) -> String {
+        self.regions.get(host).map(|region| format!("region = {region:?}\n")).unwrap_or_default()
     }
 
     pub(crate) fn members(&self) -> &[Member] {
@@ -158,9 +172,10 @@ impl Files {
         founders: &[Member],
     ) -> Result<PathBuf, FilesError> {
         // An older release refuses these sections.
-        let webhooks = self.webhooks.get(&member.id).filter(|_| !self.is_older.load(Ordering::Acquire));
+        let webhooks = self.webhooks.get(&member.id).filter(|_| !self.is_older());
         let webhooks = webhooks.map_or("", String::as_str);
-        self.write_node(&member, data, founders, &format!("{}{webhooks}", self.settings))
+        let region = self.region(&format!("guard-{}", member.id));
+        self.write_node(&member, data, founders, &format!("{region}{}{webhooks}", self.settings))
     }
 
     /// The configuration of a process of signer `name`. The process is called `process`, and its state is in `state`.
@@ -175,7 +190,7 @@ impl Files {
     ) -> Result<PathBuf, FilesError> {
         // A reload adds only keys of this directory.
         let chain_dir = self.home.join(process).join("chains");
-        let (mut sections, mut late) = (String::new(), String::new());
+        let (mut sections, mut late) = (self.region(name), String::new());
         if self.adds_chain {
             sections += &format!("chain_dir = {chain_dir:?}\n");
         }

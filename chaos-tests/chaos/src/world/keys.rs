@@ -5,7 +5,7 @@ use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_toychain::{SigningKey, VerifyingKey};
 
 use super::more_kinds::SHARES;
-use super::plan::SIGNER_NAMES;
+use super::plan::signer_name;
 use crate::scenario::Scenario;
 
 /// The first key's validator listens on this port, on the loopback interface of its host. The others use the next
@@ -39,7 +39,6 @@ pub(crate) struct GuardedKey {
 
 impl GuardedKey {
     pub(crate) fn new(index: usize, scenario: &Scenario) -> Self {
-        let signers = scenario.load.signers;
         let key = SigningKey::from_bytes(&[42 + u8::try_from(index).unwrap_or_default(); 32]);
         let chain_id = format!("chaos-{}", index + 1);
         let is_generic = scenario.program.is_some();
@@ -51,7 +50,7 @@ impl GuardedKey {
             id: key_id(&chain, key.verifying_key().as_bytes()),
             chain_id,
             key,
-            signers: [index % signers, (index + 1) % signers],
+            signers: scenario.load.signers_of(index),
             is_late: scenario.is_late(index, scenario.load.keys)
                 || scenario.adds_chain() && index + 1 == scenario.load.keys,
             is_split: scenario.load.every_kind && index == 0,
@@ -74,7 +73,7 @@ impl GuardedKey {
 
     pub(crate) fn signer_names(&self) -> Vec<&'static str> {
         let helper = self.is_split.then_some(SHARES - 1);
-        self.signers.into_iter().chain(helper).map(|signer| SIGNER_NAMES[signer]).collect()
+        self.signers.into_iter().chain(helper).map(signer_name).collect()
     }
 
     /// The key in the file format of CometBFT.

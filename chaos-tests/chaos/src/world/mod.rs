@@ -34,7 +34,7 @@ use crate::scenario::Scenario;
 pub(crate) use claims::{Claim, Role};
 pub(crate) use ethereum::{Ethereum, EthereumKey};
 pub(crate) use keys::GuardedKey;
-pub(crate) use plan::{CLONES, SIGNER_NAMES, signer_name};
+pub(crate) use plan::{AGENT_PREFIX, CLONES, PAIR_PREFIX, REGIONS, SIGNER_NAMES, clone_index, signer_name};
 pub(crate) use programs::PROGRAM_STATE;
 pub(crate) use station::{BadEnd, Station};
 pub(crate) use supervisor::Supervisor;
@@ -52,7 +52,7 @@ pub(crate) struct World {
     pub(crate) signers: Vec<Station>,
     pub(crate) keys: Vec<GuardedKey>,
     pub(crate) ethereum: Ethereum,
-    /// By the index of the signer on the same host.
+    /// Each two of them have one key.
     pub(crate) agents: Vec<Station>,
     pub(crate) programs: programs::Programs,
     pub(crate) fleet: fleet::Fleet,
@@ -64,6 +64,8 @@ pub(crate) struct World {
     pub(crate) receiver: Option<Receiver>,
     pub(crate) net: net::Net,
     pub(crate) founders: usize,
+    /// A restore makes another cluster.
+    first_cluster_id: String,
     spares_used: AtomicUsize,
     clones: clones::Clones,
     pub(crate) chains: Vec<Chain>,
@@ -89,6 +91,7 @@ struct WorldPlan {
     provocation: f64,
     window_heights: u64,
     signers: usize,
+    has_pairs: bool,
 }
 
 #[derive(Debug)]
@@ -206,6 +209,11 @@ impl World {
         self.spares_used.fetch_add(1, Ordering::AcqRel);
     }
 
+    pub(crate) fn has_pairs(&self) -> bool {
+        self.plan.has_pairs
+    }
+
+    /// The signers of the Ethereum keys.
     pub(crate) fn signer_names(&self) -> impl Iterator<Item = &'static str> {
         SIGNER_NAMES.into_iter().take(self.plan.signers)
     }
@@ -262,9 +270,11 @@ impl World {
             keys.push(key(&shared.name, KeyKind::Ethereum, self.ethereum.signers.iter().collect()));
         }
         if !self.agents.is_empty() {
-            let bakers = self.signers.iter().take(self.agents.len());
+            let bakers = self.signers.iter().take(more_kinds::BAKERS);
             keys.push(key(more_kinds::TEZOS_KEY, KeyKind::Tezos, bakers.collect()));
-            keys.push(key(more_kinds::IDENTITY_KEY, KeyKind::IdentityLease, self.agents.iter().collect()));
+        }
+        for (index, agents) in self.agents.chunks(2).enumerate() {
+            keys.push(key(&more_kinds::identity_key(index), KeyKind::IdentityLease, agents.iter().collect()));
         }
         keys
     }

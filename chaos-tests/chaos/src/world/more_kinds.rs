@@ -1,8 +1,8 @@
-//! The keys that `load.every_kind` adds: a split key, a Tezos key and a key with an identity lease.
+//! The keys that `load.every_kind` adds: a split key, a Tezos key and keys with an identity lease.
 //!
 //! The checker cannot read the messages of the last two. So a run judges only what is reported about their health.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use interlock_testkit::files::{guard_sections, tls_section};
@@ -10,25 +10,28 @@ use interlock_testkit::json;
 use interlock_testkit::process::run_to_end;
 use interlock_testkit::tezos::{CHAIN, TZ1};
 
-use super::plan::SIGNER_NAMES;
+use super::plan::{AGENT_PREFIX, SHARING_AGENTS, SIGNER_NAMES, agent_place};
 use super::start::{disk_root, spec};
 use super::{PlacedValidator, Station, World};
 use crate::error::ChaosError;
 use crate::load::{BAKER_ADDRESS, Baker, SelfSigningNode, Validator};
 
 pub(crate) const TEZOS_KEY: &str = "baker";
-pub(crate) const IDENTITY_KEY: &str = "identity";
-/// They run on the hosts of the first two signers. These signers also have the Tezos key.
-pub(crate) const AGENTS: [&str; 2] = ["alpha-agent", "beta-agent"];
+/// The first signers have the Tezos key.
+pub(super) const BAKERS: usize = 2;
 /// The first signers each have a share of the first key. Two of them sign together.
 pub(crate) const SHARES: usize = 3;
 const COSIGNER_PORT: u16 = 7405;
 /// Short enough for a failover within the promised time, and long enough for a busy machine.
 const LEASE_TTL_MS: &str = "12000";
 
-/// Splits the first key, adds the other two, and starts their validators and the agents. Call it before the signers
+pub(super) fn identity_key(index: usize) -> String {
+    if index == 0 { "identity".to_owned() } else { format!("{AGENT_PREFIX}{}", index + 1) }
+}
+
+/// Splits the first key, adds the others, and starts their validators and the agents. Call it before the signers
 /// are configured.
-pub(super) fn start(world: &mut World) -> Result<(), ChaosError> {
+pub(super) fn start(world: &mut World, further_identities: usize) -> Result<(), ChaosError> {
     let key_file = world.files.write_private("whole-key.json", &world.keys[0].file())?;
     let mut split = Command::new(&world.files.program);
     split.args(["key-file", "split", "--threshold", "2", "--key-file"]).arg(key_file);
@@ -36,22 +39,25 @@ pub(super) fn start(world: &mut World) -> Result<(), ChaosError> {
     run_to_end(split.args(SIGNER_NAMES[..SHARES].iter().flat_map(|name| ["--signer", name])))?;
     let [_, _, public_key, _] = TZ1;
     let tezos = ["--protocol", "tezos", "--chain-id", CHAIN.0, "--public-key", public_key];
-    let tezos = add_key(world, TEZOS_KEY, &SIGNER_NAMES[..AGENTS.len()], &tezos)?;
-    let generic = ["--protocol", "generic", "--chain-id", "chaos", "--public-key", "0303"];
-    let identity =
-        add_key(world, IDENTITY_KEY, &AGENTS, &[&generic[..], &["--lease-ttl", LEASE_TTL_MS]].concat())?;
-    world.unchecked_keys.extend([tezos, identity]);
-    for (signer, name) in AGENTS.into_iter().enumerate() {
-        let host = world.lab.host(SIGNER_NAMES[signer])?;
-        let alive_file = world.files.home.join(format!("{name}-validator-runs"));
-        let baker = Validator::start(host, Baker { chain: world.chains[0].clone() })?;
-        let node = Validator::start(host, SelfSigningNode { alive_file: alive_file.clone() })?;
-        world.validators.extend([baker, node].map(|validator| PlacedValidator { signer, validator }));
-        let agent = agent(world, signer, &alive_file)?;
-        agent.start(&world.lab)?;
-        world.agents.push(agent);
+    let tezos = add_key(world, TEZOS_KEY, &SIGNER_NAMES[..BAKERS], &tezos)?;
+    world.unchecked_keys.push(tezos);
+    for (signer, name) in SIGNER_NAMES.into_iter().enumerate().take(BAKERS) {
+        let validator = Validator::start(world.lab.host(name)?, Baker { chain: world.chains[0].clone() })?;
+        world.validators.push(PlacedValidator { signer, validator });
     }
-    Ok(())
+    (0..=further_identities).try_for_each(|index| start_identity(world, index))
+}
+
+fn start_identity(world: &mut World, index: usize) -> Result<(), ChaosError> {
+    let agents = [index * 2, index * 2 + 1];
+    let [(one, _), (other, _)] = agents.map(agent_place);
+    let public_key = format!("03{:02x}", index + 3);
+    let generic = ["--protocol", "generic", "--chain-id", "chaos", "--public-key", &public_key];
+    let options = [&generic[..], &["--lease-ttl", LEASE_TTL_MS]].concat();
+    let key_id = add_key(world, &identity_key(index), &[&one, &other], &options)?;
+    world.unchecked_keys.push(key_id);
+
+    agents.into_iter().try_for_each(|agent| start_agent(world, agent))
 }
 
 /// Returns the key ID.
@@ -68,27 +74,46 @@ pub(super) fn add_key(
     Ok(json::text(&shown, "/key_id")?.to_owned())
 }
 
-/// An agent that is not started yet. Its `check` hook fails while the validators of its host are killed.
-fn agent(world: &mut World, index: usize, alive_file: &std::path::Path) -> Result<Station, ChaosError> {
-    let name = AGENTS[index];
-    let (root, disk) = disk_root(world, name)?;
-    let status = world.operate_json(&["cluster", "status"])?;
-    let cluster_id = json::text(&status, "/cluster_id")?;
-    world.files.certificate("signer", name)?;
-    let tls = tls_section(&world.files.home, &format!("signer-{name}"));
-    let guards = guard_sections(world.files.listed_guards());
-    let text = format!(
-        "key = {IDENTITY_KEY:?}\ncluster_id = {cluster_id:?}\nstate_dir = {root:?}\nmode = \"run\"\n\
-         [lease]\nttl_ms = {LEASE_TTL_MS}\n{tls}{guards}\
-         [process]\ncommand = [\"sleep\", \"infinity\"]\nstop_ms = 500\n\
-         [hooks]\nunhealthy_after_ms = 8000\n[hooks.check]\ncommand = [\"test\", \"-e\", {alive_file:?}]\n"
-    );
-    let config = world.files.write(format!("{name}/agent.toml"), &text)?;
+/// Its `check` hook fails while the validators of its host are killed. That never happens on a host of its own.
+fn start_agent(world: &mut World, index: usize) -> Result<(), ChaosError> {
+    let (name, host) = agent_place(index);
+    let alive_file = world.files.write(alive_file(&name), "")?;
+    if index < SHARING_AGENTS {
+        let validator = Validator::start(world.lab.host(&host)?, SelfSigningNode { alive_file })?;
+        world.validators.push(PlacedValidator { signer: index, validator });
+    }
+
+    let (root, disk) = disk_root(world, &name)?;
+    world.files.certificate("signer", &name)?;
+    let config = world.agent_config(index, &root)?;
     let arguments = ["agent".into(), "start".into(), "--config".into(), config.into_os_string()];
-    Ok(Station::new(SIGNER_NAMES[index], spec(&world.files, name, arguments), root, disk))
+    let agent = Station::new(&host, spec(&world.files, &name, arguments), root, disk);
+    agent.start(&world.lab)?;
+    world.agents.push(agent);
+    Ok(())
+}
+
+fn alive_file(agent: &str) -> String {
+    format!("{agent}-validator-runs")
 }
 
 impl World {
+    pub(super) fn agent_config(&self, index: usize, state: &Path) -> Result<PathBuf, ChaosError> {
+        let ((name, host), key) = (agent_place(index), identity_key(index / 2));
+        // An older release refuses this setting.
+        let region = if self.files.is_older() { String::new() } else { self.files.region(&host) };
+        let tls = tls_section(&self.files.home, &format!("signer-{name}"));
+        let guards = guard_sections(self.files.listed_guards());
+        let (cluster_id, alive_file) = (&self.first_cluster_id, self.files.home.join(alive_file(&name)));
+        let text = format!(
+            "{region}key = {key:?}\ncluster_id = {cluster_id:?}\nstate_dir = {state:?}\nmode = \"run\"\n\
+             [lease]\nttl_ms = {LEASE_TTL_MS}\n{tls}{guards}\
+             [process]\ncommand = [\"sleep\", \"infinity\"]\nstop_ms = 500\n\
+             [hooks]\nunhealthy_after_ms = 8000\n[hooks.check]\ncommand = [\"test\", \"-e\", {alive_file:?}]\n"
+        );
+        Ok(self.files.write(format!("{name}/agent.toml"), &text)?)
+    }
+
     /// What these keys and those of a fleet add to the configuration of a signer.
     pub(super) fn more_sections(&self, signer: usize) -> Result<String, ChaosError> {
         let mut text = self.fleet.sections.get(signer).cloned().unwrap_or_default();
@@ -102,7 +127,7 @@ impl World {
                 false => format!("\n[[cosigner]]\nname = {name:?}\naddress = {address:?}\n"),
             };
         }
-        text += &if signer < AGENTS.len() {
+        text += &if signer < BAKERS {
             format!(
                 "\n[tezos]\nlisten = \"{BAKER_ADDRESS}\"\n[[key]]\nname = {TEZOS_KEY:?}\nprotocol = \"tezos\"\n\
                  chain_id = {:?}\n[key.store]\nkind = \"octez\"\nfile = {:?}\nalias = {TEZOS_KEY:?}\n",

@@ -8,7 +8,8 @@ use interlock_testkit::process::{RunError, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use serde_json::Value;
 
-use super::plan::{OPERATOR, SIGNER_NAMES};
+use super::more_kinds::identity_key;
+use super::plan::{OPERATOR, signer_name};
 use super::start::{START_TIMEOUT, await_signatures};
 use super::{GuardedKey, World};
 use crate::error::ChaosError;
@@ -76,7 +77,7 @@ impl World {
             return Ok(None);
         }
         let name = json::text(&shown, "/holder")?;
-        let found = SIGNER_NAMES.iter().position(|signer| *signer == name);
+        let found = (0..self.plan.signers).find(|index| signer_name(*index) == name);
         Ok(Some(found.ok_or_else(|| {
             ChaosError::Other(format!("{name} holds the lease of {}, but is not part of this run", key.name))
         })?))
@@ -104,7 +105,30 @@ impl World {
             self.signer_config(index, &signer.disk_root.join("state"), |_| true)?;
             signer.reload()?;
         }
-        await_signatures(self, true)
+        await_signatures(self, true)?;
+        self.keys
+            .iter()
+            .filter(|key| key.is_late)
+            .try_for_each(|key| self.name_primary(&key.name, key.signer_names()[0]))
+    }
+
+    /// For all keys of pairs that are there from the start.
+    pub(crate) fn name_primaries(&self) -> Result<(), ChaosError> {
+        for key in self.keys.iter().filter(|key| !key.is_late) {
+            self.name_primary(&key.name, key.signer_names()[0])?;
+        }
+        for (index, agents) in self.agents.chunks(2).enumerate() {
+            self.name_primary(&identity_key(index), &agents[0].name)?;
+        }
+        Ok(())
+    }
+
+    /// An older release has no primaries.
+    fn name_primary(&self, key: &str, signer: &str) -> Result<(), ChaosError> {
+        if !self.has_pairs() || self.files.is_older() {
+            return Ok(());
+        }
+        self.insist("a primary", &["key", "signers", key, "--primary", signer, "--reason", "chaos"]).map(drop)
     }
 
     /// Installs the program under test and its configuration. Each process gets them at its next start.
@@ -115,7 +139,10 @@ impl World {
             let founders = if index < self.founders { &members[..self.founders] } else { &[] };
             self.files.node_config(members[index], &node.disk_root.join("data"), founders)?;
         }
-        Ok(())
+        self.agents
+            .iter()
+            .enumerate()
+            .try_for_each(|(index, agent)| self.agent_config(index, &agent.disk_root).map(drop))
     }
 
     pub(crate) fn members(&self) -> Result<Vec<MemberSeen>, ChaosError> {

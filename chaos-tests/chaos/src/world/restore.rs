@@ -140,7 +140,7 @@ impl World {
         state: &Path,
         is_wanted: impl Fn(&GuardedKey) -> bool,
     ) -> Result<PathBuf, ChaosError> {
-        let name = super::SIGNER_NAMES[index];
+        let name = super::signer_name(index);
         let its = self.keys.iter().filter(|key| key.signers.contains(&index) && is_wanted(key));
         Ok(self.files.signer(name, name, state, &its.collect::<Vec<_>>(), &self.more_sections(index)?)?)
     }

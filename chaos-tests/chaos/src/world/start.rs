@@ -13,7 +13,7 @@ use interlock_testkit::process::{ProcessSpec, run_to_end};
 use super::files::Files;
 use super::keys::GuardedKey;
 use super::net::Net;
-use super::plan::{SIGNER_NAMES, hosts, node_host, region_pairs};
+use super::plan::{hosts, node_host, region_pairs, signer_name};
 use super::station::Station;
 use super::{
     Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, fleet, more_kinds, programs, unix_ms,
@@ -46,7 +46,9 @@ pub(super) fn start(
     let receiver = (scenario.load.every_kind || scenario.load.fleet).then(Receiver::default);
     if let Some(receiver) = &receiver {
         for (id, index) in (1..).zip(0..files.members().len()) {
-            files.webhooks.insert(id, lab.host(&node_host(index))?.within(|| receiver.listen())?);
+            files
+                .webhooks
+                .insert(id, lab.host(&node_host(index))?.within(|| receiver.listen(scenario.load.pairs))?);
         }
     }
     let mut world = World {
@@ -64,6 +66,7 @@ pub(super) fn start(
         receiver,
         net: Net::new(plan),
         founders,
+        first_cluster_id: String::new(),
         spares_used: AtomicUsize::new(0),
         clones: super::clones::Clones::default(),
         chains: Vec::new(),
@@ -72,6 +75,7 @@ pub(super) fn start(
             provocation: scenario.load.provocation,
             window_heights: scenario.cluster.window_heights,
             signers: scenario.load.signers,
+            has_pairs: scenario.load.pairs,
         },
         successors: Mutex::default(),
         taps: Mutex::default(),
@@ -89,13 +93,14 @@ pub(super) fn start(
     }
     start_validators(&mut world, scenario, seed)?;
     start_signers(&mut world, scenario)?;
+    world.name_primaries()?;
     Ok(world)
 }
 
 /// Starts all signers, and waits until each key has signed.
 fn start_signers(world: &mut World, scenario: &Scenario) -> Result<(), ChaosError> {
     if scenario.load.every_kind {
-        more_kinds::start(world)?;
+        more_kinds::start(world, scenario.load.identity_leases)?;
     }
     if scenario.load.fleet {
         fleet::add_keys(world, scenario.sdk_chain.as_deref())?;
@@ -162,6 +167,7 @@ fn start_nodes(world: &mut World) -> Result<(), ChaosError> {
         }
         world.nodes.push(node);
     }
+    world.first_cluster_id = cluster_id.unwrap_or_default();
     Ok(())
 }
 
@@ -186,7 +192,8 @@ fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result
         let plan = ChainPlan {
             height: scenario.load.height_of(key.index),
             is_public: scenario.load.fleet,
-            step: scenario.load.step,
+            step: scenario.load.step_of(key.index),
+            lag_max: scenario.load.lag_max_of(key.index),
             disagreement: scenario.load.disagreement,
             seed: seed ^ key.index as u64,
         };
@@ -196,7 +203,7 @@ fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result
     let mut validators = Vec::new();
     for key in world.keys.iter().filter(|key| !key.is_generic) {
         for signer in key.signers {
-            let validator = world.start_validator(SIGNER_NAMES[signer], signer, key)?;
+            let validator = world.start_validator(signer_name(signer), signer, key)?;
             validators.push(PlacedValidator { signer, validator });
         }
     }
@@ -206,7 +213,7 @@ fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result
 
 /// A signer with all its keys. It is enrolled, but not started.
 fn signer(world: &mut World, index: usize) -> Result<Station, ChaosError> {
-    let name = SIGNER_NAMES[index];
+    let name = signer_name(index);
     world.files.certificate("signer", name)?;
     signer_station(world, name, name, |world, state| world.signer_config(index, state, |key| !key.is_late))
 }

@@ -13,7 +13,7 @@ use crate::lab::namespace::Namespace;
 use crate::lab::router::Router;
 use crate::lab::table::{Counts, Table};
 
-const HOSTS_MAX: usize = 64;
+const HOSTS_MAX: usize = 254;
 /// Number of round trips for measuring the router's own delay.
 const CALIBRATION_SAMPLES: usize = 40;
 /// Largest correction for the router's own delay. If the measured value is larger, the machine is busy.
