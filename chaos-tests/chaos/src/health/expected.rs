@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::Shown;
+use super::{COUNTED, Shown};
 use crate::outcome::FaultRecord;
 use crate::scenario::{Direction, DiskTrouble, Fault, Shape, Target};
 
@@ -73,7 +73,9 @@ impl Expected {
     pub(super) fn accepts(&self, problem: &Shown) -> bool {
         // Metrics have no text.
         let has_text = problem.text.is_empty() || problem.text.contains(self.text);
-        problem.about == self.about && self.kinds.contains(&&*problem.kind) && has_text
+        (problem.about == self.about || problem.about == COUNTED)
+            && self.kinds.contains(&&*problem.kind)
+            && has_text
     }
 }
 

@@ -9,9 +9,6 @@ use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
 use crate::scenario::{Fault, LoadPlan};
 use crate::schedule::Scheduled;
 
-/// The status page lists only the first problems of each kind. With more keys, only the webhook must name each.
-const KEYS_LISTED: usize = 40;
-
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
     /// `None`: the scenario has no webhook.
@@ -66,10 +63,7 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
         add(None, format!("there was no fault at {} ms, but not all was well: {text}", look.at_ms));
     }
     let record = |(fault, from_ms, to_ms): (&FaultRecord, u64, u64)| {
-        let mut expected = facts.expected(fault);
-        if facts.judged_keys.len() > KEYS_LISTED {
-            expected.retain(|problem| !problem.about.starts_with("key "));
-        }
+        let expected = facts.expected(fault);
         let until_ms = to_ms.min(from_ms + promised_ms);
         let is_judged = facts.is_alone(from_ms, to_ms) && to_ms >= from_ms + promised_ms;
         let mut named = Vec::new();

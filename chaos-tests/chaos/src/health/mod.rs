@@ -15,6 +15,9 @@ pub(crate) use messages::Message;
 pub(crate) use receiver::Receiver;
 pub(crate) use watch::{wait_for_ends, wait_for_incidents, wait_until_well, watch};
 
+/// Stands for the subjects that the status page only counts.
+const COUNTED: &str = "more";
+
 /// One problem, as the product shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Shown {

@@ -8,13 +8,15 @@ use serde_json::Value;
 
 use super::messages::{Message, open};
 use super::receiver::Posts;
-use super::{Look, Shown};
+use super::{COUNTED, Look, Shown};
 use crate::error::ChaosError;
 use crate::world::{Supervisor, World};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// One minute without a problem, and the time for the post.
 const INCIDENT_ENDS_WITHIN: Duration = Duration::from_secs(75);
+/// The status page lists this many problems of one kind.
+const LISTED_OF_KIND: usize = 5;
 /// The node may be paused just after `status` named it.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -93,7 +95,7 @@ fn look(world: &World) -> Look {
     let of_status = listed(&status["problems"], "problem");
     let shown = [
         of_status.map(|problems| problems.into_iter().filter(|problem| !is_spare(problem)).collect()),
-        page.and_then(|page| listed(&page["concerns"], "text")),
+        page.and_then(|page| of_page(&page)),
         get("/metrics").map(|text| of_metrics(&text)),
     ];
     Look { at_ms: world.now_ms(), shown }
@@ -109,6 +111,17 @@ fn listed(problems: &Value, text_field: &str) -> Option<Vec<Shown>> {
         Some(Shown { kind: text("kind")?, about: text("about")?, text: text(text_field)? })
     };
     problems.as_array()?.iter().map(read).collect()
+}
+
+fn of_page(page: &Value) -> Option<Vec<Shown>> {
+    let mut shown = listed(&page["concerns"], "text")?;
+    let is_cut = |of_kind: &&[Shown]| of_kind.len() >= LISTED_OF_KIND && page["more_concerns"] != 0;
+    let cut = shown.chunk_by(|one, other| one.kind == other.kind).filter(is_cut);
+    let counted =
+        |of_kind: &[Shown]| Shown { about: COUNTED.to_owned(), text: String::new(), ..of_kind[0].clone() };
+    let counted: Vec<Shown> = cut.map(counted).collect();
+    shown.extend(counted);
+    Some(shown)
 }
 
 fn of_metrics(text: &str) -> Vec<Shown> {

@@ -23,6 +23,8 @@ use crate::random::{is_chance, mix};
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Like a CometBFT node, it waits this long for an answer.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// An idle CometBFT node sends a ping after this time.
+const PING_AFTER: Duration = Duration::from_millis(3_333);
 /// Pause before it tries a port again that is still in use.
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 /// A block that no validator requests normally.
@@ -69,6 +71,10 @@ impl Life for CometbftNode {
     }
 }
 
+async fn answers_ping(connection: &mut Connection) -> bool {
+    connection.send(Message::PingRequest(PingRequest {})).await.is_ok() && connection.recv().await.is_ok()
+}
+
 impl CometbftNode {
     /// Sends requests until the connection ends.
     async fn ask(&self, mut connection: Connection) {
@@ -80,7 +86,12 @@ impl CometbftNode {
             // A node that becomes late does not go back.
             if asked == Some(number) || (asked > Some(number) && !lag.is_zero()) {
                 let next_step = self.chain.end_of(self.chain.now());
-                tokio::time::sleep_until(next_step.min(self.chain.end_of(number) + lag).into()).await;
+                let wake_at = next_step.min(self.chain.end_of(number) + lag);
+                let ping_at = Instant::now() + PING_AFTER;
+                tokio::time::sleep_until(wake_at.min(ping_at).into()).await;
+                if ping_at < wake_at && !answers_ping(&mut connection).await {
+                    return;
+                }
                 continue;
             }
             asked = Some(number);
@@ -89,14 +100,8 @@ impl CometbftNode {
                 Requests::Usual if !self.chain.is_ours(step) => continue,
                 Requests::Usual => {}
                 Requests::Old => step.height = step.height % OLD_HEIGHTS + 1,
-                // An idle CometBFT node sends pings.
-                Requests::None => {
-                    let ping = Message::PingRequest(PingRequest {});
-                    if connection.send(ping).await.is_err() || connection.recv().await.is_err() {
-                        return;
-                    }
-                    continue;
-                }
+                Requests::None if answers_ping(&mut connection).await => continue,
+                Requests::None => return,
             }
             let flavour = self.chain.flavour(step, validator);
             let Some(is_signed) = self.ask_one(&mut connection, step, flavour).await else { return };
