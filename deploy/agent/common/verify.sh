@@ -60,10 +60,19 @@ keyfile() {
   . "${0%/*}/../keyfile/keys.sh"
   require_safe_follower
 
-  # With a time in the future, a new holder would not wait for a new block.
+  # These mistakes would show only in a failover, after the old host has stopped.
+  [ -z "${FOLLOWER_COMMAND:-}" ] || programs "${FOLLOWER_COMMAND%%[[:space:]]*}"
+  [ -z "${PLACE:-}" ] || [ -d "$(dirname "$PLACE")" ] || fail "the directory of $PLACE is missing: correct PLACE in $conf"
+  as_node=
+  [ "$(id -u)" != 0 ] || as_node="setpriv --reuid=$NODE_USER --regid=$(id -g "$NODE_USER") --init-groups"
+  key=$(realpath -s "$VALIDATOR_KEY")
+  [ -z "$(cd / && $as_node find -L "$key" ! -readable 2>&1)" ] ||
+    fail "user $NODE_USER cannot read all of $VALIDATOR_KEY: change its owner"
+
+  # With a time in the future, a new holder would not wait for a new block. With a height, it would wait for ever.
   . "${0%/*}/chain.sh"
   newest=$(block_time) || true
-  [ "${newest:-0}" -le "$(($(date +%s) + 3600))" ] 2> /dev/null ||
+  { [ "${newest:-0}" -eq 0 ] || { [ "$newest" -ge 1000000000 ] && [ "$newest" -le "$(($(date +%s) + 3600))" ]; }; } 2> /dev/null ||
     fail "block_time prints '$newest', but must print seconds since 1970: correct $conf"
 }
 

@@ -16,11 +16,16 @@ require_safe_follower() {
 
   if [ -n "${PLACE:-}" ]; then
     [ -L "$PLACE" ] || [ ! -e "$PLACE" ] || fail "$PLACE is no link, so it is kept: move the key away from there"
-    return
+  else
+    # shellcheck disable=SC2016 # the name of the variable
+    case $COMMAND in
+      *'$KEY'* | *'${KEY}'*) ;;
+      *) fail "COMMAND does not use \$KEY, so both nodes would have one key: use it, or set PLACE in $conf" ;;
+    esac
   fi
-  # shellcheck disable=SC2016 # the name of the variable
-  case $COMMAND in
-    *'$KEY'* | *'${KEY}'*) ;;
-    *) fail "COMMAND does not use \$KEY, so both nodes would have one key: use it, or set PLACE in $conf" ;;
+
+  case "${FOLLOWER_COMMAND:-$COMMAND} " in
+    *VALIDATOR_KEY* | *"${VALIDATOR_KEY%/}"[/[:space:]\"\']*)
+      fail "the command of the follower names the key with stake: use \$KEY in $conf" ;;
   esac
 }

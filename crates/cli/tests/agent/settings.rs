@@ -90,6 +90,10 @@ fn verify_names_each_mistake() {
         ("keyfile", "FOLLOWER_KEY=nowhere", "cannot read nowhere"),
         ("keyfile", "COMMAND='/no/node $KEY'", "/no/node is missing"),
         ("keyfile", "block_time() { date +%s000; }", "must print seconds"),
+        ("keyfile", "FOLLOWER_COMMAND='/no/follower $KEY'", "/no/follower is missing"),
+        ("keyfile", "PLACE=/no/place", "the directory of /no/place is missing"),
+        ("keyfile", "NODE_USER=nobody; touch keys/closed; chmod 0 keys/closed", "nobody cannot read"),
+        ("keyfile", "rm keys/closed; block_time() { echo 12345; }", "must print seconds"),
         ("keyfile", "block_time() { date -I; }", "must print seconds"),
         ("monad", "", "ADDRESS still has the placeholder"),
     ] {
@@ -121,6 +125,8 @@ fn the_follower_of_a_key_file_never_starts_with_the_key_with_stake() {
         ("cp keys/session copy; FOLLOWER_KEY=copy", "has a copy"),
         ("unset PLACE; COMMAND='ls keys'", "does not use $KEY"),
         ("PLACE=staked", "so it is kept"),
+        ("FOLLOWER_COMMAND='ls keys/session'", "names the key with stake"),
+        ("COMMAND='ls $KEY $VALIDATOR_KEY'", "names the key with stake"),
     ] {
         assert!(run(&host, "keyfile", "common/verify.sh", mistake).1.contains(message), "{mistake}");
         assert!(start(&host, "follower").unwrap_err().contains(message), "{mistake}");
