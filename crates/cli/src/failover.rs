@@ -29,7 +29,7 @@ pub(crate) struct FailoverArgs {
     #[arg(long, value_name = "SIGNER")]
     pub(crate) to: Option<String>,
     /// Move the lease immediately, without a drain; if no standby is ready, to any connected signer of the key.
-    /// The holder of an identity lease must still stop first
+    /// An identity lease still needs a ready standby, and its holder stops first
     #[arg(long)]
     pub(crate) force: bool,
     /// Identity leases only: how you ensured that the holder cannot sign again. The lease then moves before it
@@ -92,7 +92,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     let (result, warnings) = send(&client, &key, request).await;
     warnings.iter().for_each(|warning| output::note(warning));
     let moved = result?;
-    output::show(args.output, &FailoverView::read(&key, &moved, warnings)?, |view| render(view, &moved))
+    output::show(args.output, &FailoverView::read(&key, &moved, warnings)?, |view| render(view, &key, &moved))
 }
 
 /// Returns the result of a failover, and its warnings. The holder of an identity lease may need a whole lease to stop.
@@ -142,7 +142,17 @@ pub(crate) fn drain_name(drain: DrainOutcome) -> &'static str {
     }
 }
 
-/// What the previous holder did, as text for people.
+/// What the previous holder of this key did, as text for people.
+pub(crate) fn handover_text(key: &v1::Key, moved: &Moved) -> String {
+    match moved.drain {
+        DrainOutcome::TimedOut if key.lease_ttl_ms.is_some() => {
+            "did not confirm its stop, but its lease has ended".to_owned()
+        }
+        _ => drain_text(moved),
+    }
+}
+
+/// The same for a key with heights.
 pub(crate) fn drain_text(moved: &Moved) -> String {
     let ms = moved.drain_ms.unwrap_or(0);
     match moved.drain {
@@ -176,13 +186,13 @@ impl FailoverView {
     }
 }
 
-fn render(view: &FailoverView, moved: &Moved) -> String {
+fn render(view: &FailoverView, key: &v1::Key, moved: &Moved) -> String {
     let mut text =
         format!("{} now has the lease of {} (lease epoch {})\n", view.holder, view.key, view.epoch);
     if view.already {
         text += "nothing changed: it already had the lease\n";
     } else if let Some(previous) = &view.previous {
-        text += &format!("the old holder, {previous}, {}\n", drain_text(moved));
+        text += &format!("the old holder, {previous}, {}\n", handover_text(key, moved));
     }
     if let Some(ms) = view.grant_ms {
         text += &format!("lease granted in {ms} ms\n");

@@ -5,7 +5,7 @@
 mod watch;
 
 use crate::error::{CliError, codes};
-use crate::failover::{drain_name, drain_text, epoch_of, holder_of, send};
+use crate::failover::{drain_name, drain_text, epoch_of, handover_text, holder_of, send};
 use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
 use crate::output::{self, OutputFormat, cell, table};
 use clap::Args;
@@ -150,7 +150,7 @@ impl Drill<'_> {
             moved.holder.signer,
             self.args.name,
             moved.epoch,
-            drain_text(&moved)
+            handover_text(self.key, &moved)
         ));
         let patience = self.patience();
         if !self.has_identity_lease() {

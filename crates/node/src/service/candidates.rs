@@ -68,7 +68,10 @@ pub(super) fn check_still_there(
     with_choice(shared, (key, record), false, |choice| {
         let is_open = choice.view.sessions.get(to).is_some_and(|session| session.closed_at.is_none());
         let (is_there, result) = if choice.facts.has_identity_lease() {
-            (choice.facts.is_ready(to), "if the old holder has stopped, any ready host takes the lease")
+            (
+                choice.facts.is_ready(to),
+                "the validator of the old holder may have stopped, and then any ready host takes the lease",
+            )
         } else {
             (is_open, "the lease did not move")
         };
@@ -218,7 +221,7 @@ impl Choice<'_> {
             return format!("{signer} holds the lease");
         }
         if self.view.in_maintenance.contains(signer) {
-            return format!("{signer} is in maintenance");
+            return format!("{signer} is in maintenance (end it with --allow)");
         }
         if open().next().is_none() {
             return format!("{signer} is not connected (start it)");
