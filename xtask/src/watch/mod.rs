@@ -9,6 +9,7 @@ mod browser;
 mod mentions;
 pub(crate) mod pictures;
 mod prometheus;
+mod recording;
 mod world;
 
 use std::path::{Path, PathBuf};

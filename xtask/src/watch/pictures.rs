@@ -8,8 +8,8 @@ use std::time::Duration;
 use interlock_testkit::program::{self, Profile};
 use interlock_testkit::wait::{Seen, wait_until};
 
-use super::browser;
 use super::world::World;
+use super::{browser, recording};
 use crate::packages::run_command;
 use crate::{Missing, Outcome, workspace_root};
 
@@ -42,6 +42,9 @@ pub(crate) fn run() -> Outcome<()> {
     fs::write(scratch.join("report.html"), monthly_report(&interlock, &scratch)?)?;
     take("monthly-report", "900,900", &file_url("report.html"))?;
     drop(world);
+
+    let demo = recording::record(Command::new(&interlock).arg("demo"), "interlock demo")?;
+    fs::write(workspace_root().join("docs/pictures/failover.svg"), demo)?;
 
     let options = "chaos run --preset smoke --seed 1 --duration 60s --report chaos";
     run_command(Command::new(&interlock).args(options.split(' ')).current_dir(&scratch))?;
