@@ -86,13 +86,13 @@ struct Cli {
 enum Task {
     /// The quick tests, which need only Rust. With --ci or --full, more checks
     Test(suite::Options),
-    /// A real CometBFT network signs with Interlock while parts of it are killed; one JSON line
+    /// A real CometBFT network signs with Interlock while parts of it are killed
     RealChain(real_chain::Options),
     /// Forgotten copies of keys on a Cosmos SDK chain that slashes, and what the witness costs
     Witness(witness::Options),
     /// An upgrade, rollbacks, a new consensus key and the way back to a key file, on a Cosmos SDK chain
     ChainLife(chain_life::Options),
-    /// 80 chains with faults and tasks of operators, after a rolling upgrade; one is a Cosmos SDK chain
+    /// Many chains with faults and tasks of operators, after a rolling upgrade; one is a Cosmos SDK chain
     Fleet(fleet::Options),
     /// Two Prysm stacks share their keys on a real beacon chain, through kills, an outage, an exit and a slashing. Then
     /// their beacon nodes disagree. Needs root

@@ -26,6 +26,8 @@ pub use outcome::{ChainOutcome, Finding, Status};
 pub use steps::{STEPS, Step};
 pub use world::{Healthy, World, node_of};
 
+use interlock_testkit::validator_key::ValidatorKey;
+
 use crate::ChaosError;
 
 /// What to try.
@@ -37,7 +39,7 @@ pub struct Plan {
     pub program: PathBuf,
     /// A script in place of the included one.
     pub genesis: Option<PathBuf>,
-    /// An empty directory. It gets the included script, and [`Self::world`].
+    /// An empty directory. It gets the genesis script, and [`Self::world`].
     pub directory: PathBuf,
     /// Three signers have shares of the key.
     pub is_split: bool,
@@ -72,6 +74,7 @@ pub fn run(
 ) -> Result<ChainOutcome, ChaosError> {
     let began = Instant::now();
     let mut outcome = ChainOutcome::begin(plan)?;
+    note("making a local network; this can take minutes");
     seal::within(plan, || {
         let mut record = |finding: Finding| {
             note(&format!("{:>4} s  {}: {}", began.elapsed().as_secs(), finding.step, finding.result));
@@ -97,6 +100,9 @@ fn try_steps(plan: &Plan, steps: &[&Step], record: &mut dyn FnMut(Finding)) {
         Err(error) => return record(network::not_started(plan, &error)),
     };
     record(chain.finding());
+    if plan.is_split && !matches!(chain.network.layout().identity.public_key, ValidatorKey::Ed25519(_)) {
+        return record(move_in::cannot_split());
+    }
 
     let mut world = match World::create(plan, chain) {
         Ok(world) => world,

@@ -33,6 +33,12 @@ pub(super) fn failed(error: &ChaosError) -> Finding {
     Finding::new(NAME, Status::Fails, &error.to_string()).with_remedy(remedy)
 }
 
+pub(super) fn cannot_split() -> Finding {
+    let text = "only Ed25519 keys can be split, and this chain has others";
+    Finding::new(NAME, Status::Fails, text)
+        .with_remedy("run the test without --split, and keep the key whole")
+}
+
 fn try_to_move(world: &mut World) -> Result<String, ChaosError> {
     world.cluster.start_nodes()?;
     match check_stopped(world) {

@@ -43,7 +43,7 @@ pub(super) fn not_started(plan: &Plan, error: &ChaosError) -> Finding {
     let remedy = match &plan.genesis {
         Some(script) => format!("correct {}", script.display()),
         None => format!(
-            "change a copy of {} for your chain, and give it with --genesis",
+            "check that the program runs; if it has other commands, change a copy of {}, and give it with --genesis",
             plan.directory.join(SCRIPT).display()
         ),
     };
@@ -57,12 +57,13 @@ pub(super) fn not_started(plan: &Plan, error: &ChaosError) -> Finding {
 pub fn create_homes(plan: &Plan) -> Result<Layout, ChaosError> {
     let homes = plan.world().join("chain");
     std::fs::create_dir_all(&homes).map_err(ChaosError::file(&homes))?;
-    let included = plan.directory.join(SCRIPT);
-    std::fs::write(&included, GENESIS_SCRIPT)
-        .and_then(|()| std::fs::set_permissions(&included, Permissions::from_mode(0o755)))
-        .map_err(ChaosError::file(&included))?;
+    let kept = plan.directory.join(SCRIPT);
+    let text = plan.genesis.as_ref().map_or_else(|| Ok(GENESIS_SCRIPT.into()), std::fs::read);
+    text.and_then(|text| std::fs::write(&kept, text))
+        .and_then(|()| std::fs::set_permissions(&kept, Permissions::from_mode(0o755)))
+        .map_err(ChaosError::file(&kept))?;
 
-    let script = plan.genesis.as_ref().unwrap_or(&included);
+    let script = plan.genesis.as_ref().unwrap_or(&kept);
     let spec = ProcessSpec::new("the genesis script", script, plan.world().join("genesis.log"));
     let mut process = spec.argument(&plan.program).argument(&homes).start()?;
     let status =

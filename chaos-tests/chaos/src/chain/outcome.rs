@@ -8,8 +8,8 @@ use std::time::Duration;
 use interlock_testkit::process::run_to_end;
 use serde::Serialize;
 
-use super::Plan;
 use super::world::now_unix_ns;
+use super::{Plan, STEPS, Step};
 use crate::{ChaosError, Verdict};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -55,9 +55,14 @@ impl Finding {
         Self { remedy: Some(remedy.to_owned()), ..self }
     }
 
+    /// The line that says most: a quoted error, the end of another quoted log, or the first line.
     #[must_use]
-    pub fn first_line(&self) -> &str {
-        self.text.lines().next().unwrap_or_default()
+    pub fn headline(&self) -> &str {
+        let mut lines = self.text.lines();
+        let first = lines.next().unwrap_or_default();
+        let is_error = |line: &&str| ["error", "Error", "panic"].iter().any(|start| line.starts_with(start));
+        let last = lines.clone().next_back().filter(|_| first.ends_with(':'));
+        lines.find(is_error).or(last).unwrap_or(first)
     }
 
     #[must_use]
@@ -125,7 +130,9 @@ impl ChainOutcome {
 
     #[must_use]
     pub fn summary(&self) -> &'static str {
+        let is_tried = |step: &Step| step.needs_split_key || self.steps.iter().any(|it| it.step == step.name);
         match self.verdict {
+            Verdict::Good if !STEPS.iter().all(is_tried) => "the chosen steps work",
             Verdict::Good => "works with Interlock",
             Verdict::Unsafe => "UNSAFE: the key has signed twice",
             Verdict::NotLive => "a step FAILS",
@@ -162,6 +169,15 @@ mod tests {
         assert_eq!(verdict(&[Works, Works]), Verdict::Unproven);
         assert_eq!(verdict(&[Unknown, Fails]), Verdict::NotLive);
         assert_eq!(verdict(&[Fails, Unknown, Unsafe]), Verdict::Unsafe);
+    }
+
+    #[test]
+    fn the_headline_is_the_cause() {
+        for text in
+            ["cause\nmore", "it failed:\nearlier\ncause", "\"split\" failed (1)\nwarning\nerror: cause\nhint"]
+        {
+            assert!(Finding::new("a", Status::Fails, text).headline().ends_with("cause"), "{text}");
+        }
     }
 
     #[test]

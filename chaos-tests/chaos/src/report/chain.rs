@@ -35,7 +35,7 @@ pub(super) fn page(outcome: &ChainOutcome) -> String {
             "<tr><td class=\"name\">{}</td><td>{}</td><td class=\"wide\">{}</td></tr>\n",
             finding.step,
             finding.result,
-            escape(finding.first_line()),
+            escape(finding.headline()),
         );
     }
     html += "</tbody></table></div></section>\n";

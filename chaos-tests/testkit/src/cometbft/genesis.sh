@@ -65,6 +65,10 @@ cometbft() {
     echo --proxy_app=kvstore >options
 }
 
+echo "running $program --help"
+"$program" --help >help.log 2>&1 || { cat help.log; exit 1; }
+echo "making the homes"
+
 if has keys; then
     cosmos_sdk
 elif has testnet; then

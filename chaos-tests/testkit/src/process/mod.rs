@@ -20,7 +20,9 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use crate::wait::{Seen, wait_until};
 
 /// How much of a log an error message shows.
-const LOG_TAIL_BYTES: u64 = 3_000;
+const LOG_TAIL_BYTES: usize = 3_000;
+/// A Go program prints its error first, and then its usage or its stacks. They can be this long.
+const AFTER_ERROR_BYTES: u64 = 100_000;
 
 /// How to start a process. A restart uses the same log.
 #[derive(Debug, Clone)]
@@ -234,10 +236,16 @@ impl Drop for Process {
 fn read_tail(log: &Path) -> io::Result<String> {
     let mut file = File::open(log)?;
     let length = file.metadata()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(LOG_TAIL_BYTES)))?;
-    let mut tail = Vec::new();
-    file.take(LOG_TAIL_BYTES).read_to_end(&mut tail)?;
-    Ok(String::from_utf8_lossy(&tail).into_owned())
+    file.seek(SeekFrom::Start(length.saturating_sub(AFTER_ERROR_BYTES)))?;
+    let mut end = Vec::new();
+    file.take(AFTER_ERROR_BYTES).read_to_end(&mut end)?;
+
+    let (before, tail) = end.split_at(end.len().saturating_sub(LOG_TAIL_BYTES));
+    let (before, tail) = (String::from_utf8_lossy(before), String::from_utf8_lossy(tail));
+    Ok(match before.lines().rfind(|line| line.starts_with("Error: ") || line.starts_with("panic: ")) {
+        Some(error) => format!("{error}\n[...]\n{tail}"),
+        None => tail.into_owned(),
+    })
 }
 
 /// Runs `command` to its end and returns its standard output. If it fails, the error has its output.
@@ -305,6 +313,18 @@ mod tests {
         process.kill().unwrap();
         assert_eq!(process.exit_status().unwrap().unwrap().signal(), Some(9));
         assert!(matches!(process.kill(), Err(ProcessError::AlreadyEnded { .. })));
+    }
+
+    #[test]
+    fn the_end_of_a_log_has_the_error_before_a_long_usage() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("log");
+        std::fs::write(&log, format!("start\nError: unknown flag\n{}", "--flag\n".repeat(2_000))).unwrap();
+        let tail = read_tail(&log).unwrap();
+        assert!(
+            tail.starts_with("Error: unknown flag\n[...]\n") && tail.len() < 2 * LOG_TAIL_BYTES,
+            "{tail}"
+        );
     }
 
     #[test]

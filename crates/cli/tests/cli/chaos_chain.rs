@@ -28,10 +28,12 @@ fn steps(ended: &Ended) -> Option<Vec<Value>> {
 fn wrong_arguments_name_their_remedy_and_leave_nothing() {
     let scratch = Scratch::new();
     scratch.write("plain", "#!/bin/sh\n");
+    write_script(&scratch, "windows", "#!/bin/sh\r\n");
     for (arguments, remedy) in [
         ("no-such-program --report report", "give the path of a program"),
         ("./plain --report report", "chmod +x"),
         ("true --genesis plain --report report", "chmod +x"),
+        ("true --genesis windows --report report", "dos2unix"),
         ("true --only dril --report report", "doctor,proposals,drill,"),
         ("true --only new-shares --report report", "give steps of this list"),
         ("true --report report/a:b", "without a colon"),
@@ -39,7 +41,7 @@ fn wrong_arguments_name_their_remedy_and_leave_nothing() {
     ] {
         let ended = scratch.run(&format!("chaos chain {arguments}"));
         assert!(ended.code == 2 && ended.stderr.contains(remedy), "{arguments}: {ended:?}");
-        assert_eq!(scratch.names("."), ["plain"], "{arguments}");
+        assert_eq!(scratch.names("."), ["plain", "windows"], "{arguments}");
     }
 }
 
@@ -52,6 +54,8 @@ fn a_program_gets_only_loopback_and_no_home_of_the_user() {
             echo "${GAIAD_HOME-unset}"
             printf '%s\n' "$HOME" ~root "$OLDPWD" "$PWD" | grep -v '^$' | sed 's|.*/report/world/.*|inside|' | sort -u
         } >"${0%/*}/seen"
+        echo "libwasmvm.so: cannot open" >&2
+        exit 127
     "#;
     write_script(&scratch, "chain", looks_around);
     let users = fs::read("/etc/passwd").unwrap();
@@ -66,6 +70,7 @@ fn a_program_gets_only_loopback_and_no_home_of_the_user() {
     // It is no chain, so nothing is known.
     assert_eq!(ended.code, 12, "{ended:?}");
     assert!(steps.len() > 10 && steps.iter().all(|step| step["result"] == "unknown"), "{steps:?}");
+    assert!(ended.stderr.contains("step network: libwasmvm.so: cannot open"), "{ended:?}");
     assert!(steps[0]["remedy"].as_str().unwrap().contains("--genesis"), "{steps:?}");
     assert_eq!(fs::read_to_string(scratch.path("report/genesis.sh")).unwrap(), GENESIS_SCRIPT);
 }

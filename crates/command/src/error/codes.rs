@@ -122,8 +122,8 @@ codes! {
     131 NOT_WELL Refused "nothing was changed; follow the page below each problem; `interlock doctor` checks this machine more thoroughly";
     132 DIFFERS Differs "run `interlock apply` without --check, or do what the line below each key says";
     135 CHAOS_UNSAFE Unsafe "with --program, check your program; otherwise report the bug with the report directory";
-    136 CHAOS_NOT_LIVE NotLive "see report.html; `chaos run` repeats a run with the same --seed, best on an idle machine";
-    137 CHAOS_UNPROVEN Unproven "fix the cause above; `chaos run` may need a longer --duration";
+    136 CHAOS_NOT_LIVE NotLive "see report.html, then repeat the same run on an idle machine";
+    137 CHAOS_UNPROVEN Unproven "fix the cause above, then repeat the run";
     138 CHAOS_FAILED Failed "fix the cause above, then run it again";
     139 SCENARIO_WRONG Usage "run `interlock chaos presets` to see the presets";
     140 TOOLS_MISSING Failed "put interlock-chaos of the same release beside interlock; from source, run `cargo build --release`";

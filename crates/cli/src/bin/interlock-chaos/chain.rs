@@ -6,6 +6,8 @@ use interlock_chaos::{Entered, Verdict};
 use interlock_cli::tools::chaos_args::ChaosChainArgs;
 use interlock_cli::tools::{CliError, note, product, show, table, wrong_argument};
 use interlock_command::error::{CommandError, codes};
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf, absolute};
 
@@ -38,7 +40,7 @@ pub(crate) fn run(args: &ChaosChainArgs) -> Result<(), CliError> {
         Verdict::NotLive => &codes::CHAOS_NOT_LIVE,
         Verdict::Good | Verdict::Unproven => &codes::CHAOS_UNPROVEN,
     };
-    Err(CliError::new(code, format!("step {}: {}", worst.step, worst.first_line())))
+    Err(CliError::new(code, format!("step {}: {}", worst.step, worst.headline())))
 }
 
 fn steps(args: &ChaosChainArgs) -> Result<Vec<&'static Step>, CliError> {
@@ -48,7 +50,7 @@ fn steps(args: &ChaosChainArgs) -> Result<Vec<&'static Step>, CliError> {
         return Err(wrong_argument(
             "--only",
             unknown,
-            format!("give steps of this list: {}", names.join(",")),
+            format!("give steps of this list; --split adds more: {}", names.join(",")),
         ));
     }
 
@@ -70,14 +72,24 @@ fn in_path(program: &Path) -> PathBuf {
 /// The absolute path, because the run has another working directory.
 fn executable(argument: &'static str, file: &Path) -> Result<PathBuf, CliError> {
     let problem = match file.metadata() {
+        Ok(found) if found.is_file() && is_script_with_crlf(file) => {
+            "it has CRLF line ends; convert it with dos2unix".to_owned()
+        }
         Ok(found) if found.is_file() && found.permissions().mode() & 0o111 != 0 => {
             return absolute(file).map_err(run_failed);
         }
         Ok(found) if found.is_file() => "it is not executable; run `chmod +x` on it".to_owned(),
-        Ok(_) => "it is not a file; give the path of a program".to_owned(),
-        Err(error) => format!("{error}; give the path of a program"),
+        Ok(_) => "it is not a file; give the path of a program or script".to_owned(),
+        Err(error) => format!("{error}; give the path of a program or script"),
     };
     Err(wrong_argument(argument, &file.display().to_string(), problem))
+}
+
+/// The system would say that such a file does not exist.
+fn is_script_with_crlf(file: &Path) -> bool {
+    let first =
+        File::open(file).ok().and_then(|file| BufReader::new(file.take(256)).split(b'\n').next()?.ok());
+    first.is_some_and(|line| line.starts_with(b"#!") && line.ends_with(b"\r"))
 }
 
 /// Its path goes into the list of users, and into the settings of the nodes.
@@ -92,9 +104,10 @@ fn report_directory(given: &Path) -> Result<PathBuf, CliError> {
 }
 
 fn render(outcome: &ChainOutcome, directory: &Path) -> String {
-    let rows = outcome.steps.iter().map(|finding| {
-        [finding.step.to_owned(), finding.result.to_string(), finding.first_line().to_owned()]
-    });
+    let rows = outcome
+        .steps
+        .iter()
+        .map(|finding| [finding.step.to_owned(), finding.result.to_string(), finding.headline().to_owned()]);
     let mut text = table(["STEP", "RESULT", "SEEN"], rows);
 
     for finding in &outcome.steps {
