@@ -2,6 +2,7 @@
 //! many days of a fleet as fast as they take them. Meanwhile, signers restart and operators look.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use interlock_testkit::files::key_sections;
@@ -28,14 +29,16 @@ pub(crate) struct Options {
     /// The votes of this many hours
     #[arg(long, default_value_t = 168, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     hours: u64,
-    /// Use the program of the tests, not one built for measurements
-    #[arg(long)]
-    unoptimized: bool,
+    /// This build of Interlock, instead of a new one
+    #[arg(long, value_name = "PROGRAM")]
+    interlock: Option<PathBuf>,
 }
 
 pub(super) fn run(options: &Options) -> Outcome<()> {
-    let interlock =
-        program::build("interlock", if options.unoptimized { Profile::Dev } else { Profile::Release })?;
+    let interlock = match &options.interlock {
+        Some(given) => std::path::absolute(given)?,
+        None => program::build("interlock", Profile::Release)?,
+    };
     let directory = workspace_root().join(format!("target/bench/memory-{}", std::process::id()));
     let guard = Guard::start_with(&interlock, &directory, Timing::Patient, SETTINGS)?;
     let medians = measure(&guard, VOTES_PER_DAY * options.hours / 24)?;

@@ -136,6 +136,10 @@ impl<'a> KeyLook<'a> {
                     let facts =
                         KeyFacts { duplicate, denials: denials.get(&key), chain: chain.as_ref(), ..facts };
                     let mut health = history.assess(&facts, now);
+                    // In a planned failover, a returned lease is free for a moment.
+                    if record.holder.is_none() && findings.drains.is_moving(key) {
+                        health.problems.retain(|problem| problem.kind != Kind::NoHolder);
+                    }
                     merge(&mut health.problems, self.of_leader.get(&key).into_iter().flatten());
                     each(&facts, health);
                 }

@@ -64,6 +64,11 @@ async fn an_agent_that_stops_for_a_planned_failover_is_no_problem_until_that_end
     assert_eq!(kinds(), []);
     drop(moving);
     assert_eq!(kinds(), [Kind::HolderUnfit]);
+
+    node.apply(key, Action::Release { holder: alpha.clone(), epoch: Epoch(1), give_back: None }).await;
+    assert!(kinds().contains(&Kind::NoHolder));
+    let _moving = node.drains.begin(key, "operator", &beta).unwrap();
+    assert!(!kinds().contains(&Kind::NoHolder));
 }
 
 #[tokio::test]
