@@ -31,6 +31,13 @@ pub(crate) fn run() -> Outcome<()> {
     };
     let file_url = |name: &str| format!("file://{}", scratch.join(name).display());
 
+    let mut demo = Command::new(&interlock);
+    demo.arg("demo");
+    fs::write(
+        workspace_root().join("docs/pictures/failover.svg"),
+        recording::record(demo, "interlock demo")?,
+    )?;
+
     let mut world = World::running(&interlock, &scratch)?;
     world.sign_on(30)?;
     world.kill_holder()?;
@@ -42,9 +49,6 @@ pub(crate) fn run() -> Outcome<()> {
     fs::write(scratch.join("report.html"), monthly_report(&interlock, &scratch)?)?;
     take("monthly-report", "900,900", &file_url("report.html"))?;
     drop(world);
-
-    let demo = recording::record(Command::new(&interlock).arg("demo"), "interlock demo")?;
-    fs::write(workspace_root().join("docs/pictures/failover.svg"), demo)?;
 
     let options = "chaos run --preset smoke --seed 1 --duration 60s --report chaos";
     run_command(Command::new(&interlock).args(options.split(' ')).current_dir(&scratch))?;

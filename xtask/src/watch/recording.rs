@@ -1,7 +1,7 @@
 //! Records the output of a program as an SVG picture, in which each line appears at its time.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::Outcome;
@@ -15,11 +15,15 @@ const WIDTH_PIXELS: usize = 740;
 const PAUSE: Duration = Duration::from_secs(15);
 
 /// `shown` is the command, as a user would type it.
-pub(super) fn record(command: &mut Command, shown: &str) -> Outcome<String> {
+pub(super) fn record(mut command: Command, shown: &str) -> Outcome<String> {
     let began = Instant::now();
-    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let (output, input) = std::io::pipe()?;
+    let mut child = command.stdout(input.try_clone()?).stderr(input).spawn()?;
+    // It holds the pipe open.
+    drop(command);
+
     let mut lines = vec![(Duration::ZERO, format!("$ {shown}"))];
-    for line in BufReader::new(child.stdout.take().ok_or("no output")?).lines() {
+    for line in BufReader::new(output).lines() {
         lines.push((began.elapsed(), line?));
     }
     require(child.wait()?.success(), format!("`{shown}` failed"))?;
