@@ -1,7 +1,7 @@
 # Build with `ansible-galaxy collection build deploy/ansible`. docs: deploy/ansible/README.md
 namespace: interlock
 name: interlock
-version: 0.3.0
+version: 0.4.0
 readme: README.md
 authors:
   - The Interlock developers

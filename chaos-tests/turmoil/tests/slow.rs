@@ -56,6 +56,13 @@ fn a_disk_that_stalls_now_and_then_loses_its_leases() {
     assert!(has(&outcome.lease_moves, "now and then, a sync on alpha"), "{outcome:#?}");
 }
 
+/// The times are simulated. Without a transfer, three messages take 135 ms.
+#[test]
+fn a_leadership_transfer_delays_a_block_by_at_most_three_round_trips() {
+    let outcome = passed("link holder 0 transfers");
+    assert!(outcome.elections >= 20 && outcome.slowest_ms["whole-fast"] <= 135 + 3 * 40, "{outcome:#?}");
+}
+
 #[test]
 fn a_standby_whose_node_asks_early_costs_no_vote() {
     let outcome = passed("validator-node follower-and-standby 20 sudden uneven");

@@ -107,8 +107,14 @@ impl GuardClient {
         deadline: Instant,
     ) -> (RenewOutcome, bool) {
         let (active_epoch, region) = (active.map(|epoch| epoch.0), region.map(ToString::to_string));
-        let request =
-            v1::RenewRequest { takes_stop_orders: true, active_epoch, region, ..self.renewal(health) };
+        let version = Some(env!("CARGO_PKG_VERSION").to_owned());
+        let request = v1::RenewRequest {
+            takes_stop_orders: true,
+            active_epoch,
+            region,
+            version,
+            ..self.renewal(health)
+        };
         self.send_renewal(request, deadline).await
     }
 
@@ -123,6 +129,7 @@ impl GuardClient {
             takes_stop_orders: false,
             active_epoch: None,
             region: None,
+            version: None,
         }
     }
 

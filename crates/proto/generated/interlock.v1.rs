@@ -1342,6 +1342,9 @@ pub struct RenewRequest {
     /// Where the caller is: up to 64 letters, digits, '-', '\_' and '.'.
     #[prost(string, optional, tag = "9")]
     pub region: ::core::option::Option<::prost::alloc::string::String>,
+    /// The release of an agent, for `interlock status`.
+    #[prost(string, optional, tag = "10")]
+    pub version: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewResponse {

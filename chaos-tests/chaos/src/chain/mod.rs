@@ -29,6 +29,7 @@ pub use world::{Healthy, World, node_of};
 use interlock_testkit::validator_key::ValidatorKey;
 
 use crate::ChaosError;
+use crate::report::write_chain;
 
 /// What to try.
 #[derive(Debug, Clone)]
@@ -62,7 +63,7 @@ impl Plan {
 }
 
 /// Tries the steps in a network without a way out. Call it after [`crate::enter_with_home`]. The files of all processes
-/// stay if `keep` is set or the run is not good.
+/// stay if `keep` is set or the run is not good. The report is written after each step, so an interrupted run has one.
 ///
 /// # Errors
 /// If this machine cannot isolate the program. It has not run then.
@@ -75,16 +76,26 @@ pub fn run(
     let began = Instant::now();
     let mut outcome = ChainOutcome::begin(plan)?;
     note("making a local network; this can take minutes");
+    let planned =
+        || [move_in::NAME].into_iter().chain(steps.iter().map(|step| step.name)).chain([ledger::NAME]);
+    let report_so_far = |outcome: &ChainOutcome| {
+        let mut so_far = ChainOutcome { kept: Some(plan.world()), ..outcome.clone() };
+        so_far.end(began.elapsed(), planned());
+        // The caller writes the final report to the same files, and shows the error.
+        let _not_written = write_chain(&plan.directory, &so_far);
+    };
+
+    report_so_far(&outcome);
     seal::within(plan, || {
         let mut record = |finding: Finding| {
             note(&format!("{:>4} s  {}: {}", began.elapsed().as_secs(), finding.step, finding.result));
             outcome.steps.push(finding);
+            report_so_far(&outcome);
         };
         try_steps(plan, steps, &mut record);
     })?;
 
-    let planned = steps.iter().map(|step| step.name);
-    outcome.end(began.elapsed(), [move_in::NAME].into_iter().chain(planned).chain([ledger::NAME]));
+    outcome.end(began.elapsed(), planned());
     if keep || outcome.verdict != crate::Verdict::Good {
         outcome.kept = Some(plan.world());
     } else {

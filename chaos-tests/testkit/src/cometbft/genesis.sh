@@ -29,7 +29,9 @@ cosmos_sdk() {
 
     for node in node0 node1 node2 node3 node4; do
         "$program" init $node --chain-id $chain_id --home $node 2>init.log || { cat init.log; exit 1; }
-        "$program" tendermint show-node-id --home $node >$node/id
+        # Some programs print it on stderr.
+        "$program" tendermint show-node-id --home $node >id.log 2>&1 || true
+        grep -Ex '[0-9a-f]{40}' id.log >$node/id || { cat id.log; exit 1; }
     done
     cp node0/config/genesis.json .
     coin=$(sed -n 's/.*"bond_denom": *"\([^"]*\)".*/\1/p' genesis.json | head -n 1)

@@ -77,6 +77,8 @@ pub(super) enum Course {
     Stalling,
     /// Slow only at the start. The holder is the primary of the CometBFT keys.
     Once,
+    /// An operator moves the leadership again and again.
+    Transfers,
 }
 
 /// One slow part, written like `disk holder 550 sudden`.
@@ -155,7 +157,7 @@ impl Case {
         match self.course {
             _ if self.events.is_some() => self.settled_ms() + LASTS_MS,
             Course::Stalling => self.settled_ms() + LASTS_MS,
-            Course::Sudden => LASTS_MS,
+            Course::Sudden | Course::Transfers => LASTS_MS,
             Course::Creeping => RAMP_MS + LASTS_MS,
             Course::Alternating => 5 * MINUTE_MS,
             Course::Once => MINUTE_MS + LASTS_MS,
@@ -179,9 +181,7 @@ impl Case {
             Course::Alternating if ms / MINUTE_MS % 2 == 1 => 0,
             Course::Stalling if ms % STALL_EVERY_MS >= STALL_MS => 0,
             Course::Once if ms >= STALL_MS => 0,
-            Course::Sudden | Course::Once | Course::Stalling | Course::Alternating | Course::Hour => {
-                self.delay_ms
-            }
+            _ => self.delay_ms,
         }
     }
 

@@ -7,8 +7,22 @@ use crate::plan::signer_name;
 use crate::trace;
 
 pub(super) const EVENTS: usize = 4;
+pub(super) const TRANSFERS: u64 = 20;
 
 impl Fleet<'_> {
+    /// The pauses are random, so the transfers meet each phase of a block.
+    pub(super) fn transfer_leadership(&mut self) -> Fallible<()> {
+        let mut leader = self.case.leader();
+        for _ in 0..TRANSFERS {
+            leader = (leader + self.world.between((0, 1))) % 3 + 1;
+            self.world.operator.order(Order::TransferLeader { to: Some(leader) });
+
+            let pause_ms = self.world.between((500, 900));
+            self.wait(pause_ms)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn disturb(&mut self) -> Fallible<()> {
         let turn_ms = EVENTS_MS / EVENTS as u64;
         for _ in 0..EVENTS {

@@ -1,7 +1,7 @@
 //! What must hold for each case.
 
 use super::case::{Case, Course, Part, Place};
-use super::events::EVENTS;
+use super::events::{EVENTS, TRANSFERS};
 use crate::hosts::Vote;
 use interlock_proto::millis;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,8 @@ pub(super) struct KeyVotes {
 pub struct SlowOutcome {
     /// Blocks without the vote, for each key.
     pub missed: BTreeMap<String, usize>,
+    /// The longest time from the start of a block to its precommit, for each key.
+    pub slowest_ms: BTreeMap<String, u64>,
     /// The reason of each.
     pub lease_moves: Vec<String>,
     pub elections: u64,
@@ -44,6 +46,7 @@ impl SlowOutcome {
         let (moves_max, elections_max) = match case.course {
             // Each event can move each lease away and back.
             _ if case.events.is_some() => ((1 + 2 * EVENTS) * LEASES, 4 + 2 * EVENTS as u64),
+            Course::Transfers => (0, TRANSFERS),
             _ if must_stay => (0, 0),
             Course::Alternating => (LEASES, 2),
             _ => (2 * LEASES, 4),
@@ -95,9 +98,12 @@ impl SlowOutcome {
             .map(|vote| millis(vote.began).saturating_sub(struck_ms))
             .collect();
         self.missed.insert((*name).to_owned(), missed_ms.len());
+        let took_ms = blocks.iter().filter_map(|vote| Some(millis(vote.signed? - vote.began)));
+        self.slowest_ms.extend(took_ms.max().map(|slowest| ((*name).to_owned(), slowest)));
 
         let is_right = match case.place {
             _ if (blocks.len() as u64) < case.lasts_ms() / block_ms * 9 / 10 => false,
+            _ if case.course == Course::Transfers => missed_ms.is_empty(),
             // A standby never costs a vote. Those of a split key are also its cosigners.
             Place::FollowerAndStandby if case.events.is_none() && *name != "split" => missed_ms.is_empty(),
             _ if case.events.is_some() || case.course == Course::Stalling => {

@@ -37,6 +37,9 @@ const PRECOMMIT_PAUSE_MAX_MS: u64 = 2_400;
 
 /// With events, the seed also chooses the block time of the last chain.
 fn chains_of(case: Case) -> [(&'static str, u64); 3] {
+    if case.course == Course::Transfers {
+        return [CHAINS[0], CHAINS[1], ("whole-fast", 400)];
+    }
     let Some(seed) = case.events else { return CHAINS };
     [CHAINS[0], CHAINS[1], ("whole-other", [600, 2_600, 6_000, 12_000][seed as usize % 4])]
 }
@@ -74,6 +77,8 @@ pub fn run(case: Case, trace_file: Option<&Path>) -> Fallible<SlowOutcome> {
     fleet.struck_ms = Some(struck_ms);
     if case.events.is_some() {
         fleet.disturb()?;
+    } else if case.course == Course::Transfers {
+        fleet.transfer_leadership()?;
     }
     fleet.wait(struck_ms + case.lasts_ms() - fleet.world.now_ms())?;
 

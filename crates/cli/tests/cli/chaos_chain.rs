@@ -54,6 +54,7 @@ fn a_program_gets_only_loopback_and_no_home_of_the_user() {
             echo "${GAIAD_HOME-unset}"
             printf '%s\n' "$HOME" ~root "$OLDPWD" "$PWD" | grep -v '^$' | sed 's|.*/report/world/.*|inside|' | sort -u
         } >"${0%/*}/seen"
+        cp "${0%/*}/report/result.json" "${0%/*}/so-far.json"
         echo "libwasmvm.so: cannot open" >&2
         exit 127
     "#;
@@ -66,6 +67,10 @@ fn a_program_gets_only_loopback_and_no_home_of_the_user() {
 
     assert_eq!(fs::read_to_string(scratch.path("seen")).unwrap(), "lo:\nunset\ninside\n");
     assert_eq!(fs::read("/etc/passwd").unwrap(), users);
+
+    // An interrupted run would leave this report.
+    let so_far: Value = serde_json::from_slice(&fs::read(scratch.path("so-far.json")).unwrap()).unwrap();
+    assert_eq!(so_far["verdict"], "unproven");
 
     // It is no chain, so nothing is known.
     assert_eq!(ended.code, 12, "{ended:?}");

@@ -80,7 +80,7 @@ codes! {
     43 NO_SUCH_KEY Refused "run `interlock key list` to see the names";
     44 NOT_PERMITTED Refused "use an operator certificate for changes, or a viewer certificate to read; a limit must include the key";
     45 ANSWER_UNREADABLE Failed "compare `interlock --version` here and on the guard nodes";
-    46 NOT_POSSIBLE Refused "nothing was changed; fix the cause above, then retry";
+    46 NOT_POSSIBLE Refused "fix the cause above, then retry";
     50 DEMO_FAILED Failed "retry on an idle machine; if it fails again, report the complete output";
     51 OUTPUT_FAILED Failed "the command may have succeeded; check with `interlock key show` or `interlock cluster status`";
     60 AUDIT_BROKEN Failed "keep the data directory for analysis, and verify the audit trail of another node";

@@ -75,12 +75,21 @@ fn known(number: Option<u64>) -> String {
     number.map_or_else(|| "an unknown number of".to_owned(), |number| number.to_string())
 }
 
+/// The leader of `term` has asked this node to replace it.
+#[derive(Clone, Copy)]
+struct Takeover {
+    term: u64,
+    /// If no leader is elected by then, the transfer has probably failed.
+    until: Instant,
+}
+
 /// Transfers the leadership. Clones share the one transfer that may be running.
 #[derive(Clone)]
 pub(crate) struct Leadership {
     raft: Raft,
     /// A running transfer has the only permit.
     turn: Arc<Semaphore>,
+    takeover: Arc<Mutex<Option<Takeover>>>,
     memory: Arc<Mutex<Memory>>,
     /// Wakes the planner.
     pub(crate) news: Arc<Notify>,
@@ -92,15 +101,34 @@ impl Leadership {
         Self {
             raft,
             turn: Arc::new(Semaphore::new(1)),
+            takeover: Arc::default(),
             memory: Arc::default(),
             news: Arc::default(),
             agents: Arc::default(),
         }
     }
 
-    /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
-    pub(crate) fn note_transfer(&self) {
-        self.memory().record_transfer(Instant::now().into_std());
+    /// Records the start of a transfer. Call this for the transfers of other leaders too: they tell all voters.
+    pub(crate) fn note_transfer(&self, to: u64, term: u64) {
+        let now = Instant::now();
+        self.memory().record_transfer(now.into_std());
+
+        if to == self.raft.metrics().borrow_watched().id {
+            let until = now + Duration::from_millis(self.raft.config().election_timeout_max);
+            *self.takeover.lock() = Some(Takeover { term, until });
+        }
+    }
+
+    /// Waits for the end of the election, if the leadership is moving to this node. The old leader already sends its
+    /// callers here. If this node refused them, they would ask the other nodes in turn, for several round trips.
+    pub(crate) async fn wait_for_takeover(&self) {
+        let Some(Takeover { term, until }) = self.takeover.lock().take() else { return };
+        let has_leader = |metrics: &RaftMetrics<TypeConfig>| {
+            metrics.current_term > term && metrics.current_leader.is_some()
+        };
+
+        let left = until.saturating_duration_since(Instant::now());
+        let _still_none = self.raft.wait(Some(left)).metrics(has_leader, "a new leader").await;
     }
 
     /// What the planner remembers. Take no other lock while you hold it.
@@ -179,7 +207,7 @@ impl Leadership {
         let raft = self.raft.clone();
         let bound =
             Duration::from_millis(raft.config().election_timeout_max).saturating_mul(TRANSFER_TIMEOUTS);
-        self.note_transfer();
+        self.note_transfer(to, term);
         let transfer = tokio::spawn(async move {
             let _turn = turn;
             give(&raft, to, term, bound).await

@@ -116,12 +116,13 @@ impl Proposer {
         let appender = Appender {
             identity,
             raft,
-            own_disk: OwnDisk::new(leadership),
+            own_disk: OwnDisk::new(leadership.clone()),
             rules: Arc::default(),
             state: state.clone(),
             author: None,
         };
-        tokio::spawn(run(appender.clone(), waiting, Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX))));
+        let in_flight = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
+        tokio::spawn(run(appender.clone(), leadership, waiting, in_flight));
         Self { queue, state, appender, metrics }
     }
 
@@ -289,7 +290,12 @@ struct Slots {
 }
 
 /// Combines waiting commands into batches, and sends each batch as soon as it has its slots.
-async fn run(appender: Appender, mut waiting: mpsc::Receiver<Waiting>, in_flight: Arc<Semaphore>) {
+async fn run(
+    appender: Appender,
+    leadership: Leadership,
+    mut waiting: mpsc::Receiver<Waiting>,
+    in_flight: Arc<Semaphore>,
+) {
     let unsynced = Arc::new(Semaphore::new(BATCHES_UNSYNCED_MAX));
     let patience = Duration::from_millis(appender.raft.config().election_timeout_max);
     let mut batch = Vec::new();
@@ -303,6 +309,7 @@ async fn run(appender: Appender, mut waiting: mpsc::Receiver<Waiting>, in_flight
         if waiting.recv_many(&mut batch, BATCH_COMMANDS_MAX).await == 0 {
             return;
         }
+        leadership.wait_for_takeover().await;
         batch.retain(|item: &Waiting| item.answer.is_awaited());
         if !batch.is_empty() {
             batch.iter_mut().for_each(|item| item.answer.taken());

@@ -134,7 +134,7 @@ impl Stuck {
             Appender { identity, raft, own_disk, rules: Arc::default(), state: state.clone(), author: None };
         let in_flight = Arc::new(Semaphore::new(1));
         let slot = Arc::clone(&in_flight).acquire_owned().await.unwrap();
-        tokio::spawn(run(appender.clone(), waiting, in_flight));
+        tokio::spawn(run(appender.clone(), Leadership::new(appender.raft.clone()), waiting, in_flight));
         let proposer = Proposer { queue, state, appender, metrics: Arc::default() };
         Stuck { node, _files: files, proposer, slot }
     }

@@ -41,6 +41,7 @@ pub struct RunningNode {
     pub(crate) findings: Arc<Findings>,
     pub(crate) raft: Raft,
     pub(crate) roles: Roles,
+    pub(crate) leadership: Leadership,
     pub(crate) network: PeerNetwork,
     pub(crate) tasks: JoinSet<String>,
     pub(crate) stop: watch::Sender<bool>,
@@ -110,10 +111,9 @@ impl RunningNode {
 
     /// Call this before a planned stop, so that no vote waits for an election timeout.
     pub async fn pass_leadership_on(&self) {
-        let leadership = Leadership::new(self.raft.clone());
-        if self.raft.is_leader() && !leadership.candidates().is_empty() {
+        if self.raft.is_leader() && !self.leadership.candidates().is_empty() {
             // If this fails, the others elect a leader as after a crash.
-            drop(tokio::time::timeout(TRANSFER_WAIT, leadership.transfer(None)).await);
+            drop(tokio::time::timeout(TRANSFER_WAIT, self.leadership.transfer(None)).await);
         }
     }
 

@@ -145,7 +145,7 @@ pub async fn start_on(
     let sync_notices = Arc::clone(&known_peers.sync_notices);
     let patience = election_timeout * LEADER_TIMEOUTS;
     let cluster = Arc::new(Cluster::new(local, raft.clone(), state, sync_notices, patience));
-    let roles = cluster.roles.clone();
+    let (roles, leadership) = (cluster.roles.clone(), cluster.leadership.clone());
     let health = Monitor {
         cluster,
         sessions: Arc::default(),
@@ -182,7 +182,7 @@ pub async fn start_on(
     start_raft_tasks(&mut tasks, &shared, network.clone(), log, config.storage);
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
     let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
-    Ok(RunningNode { findings, raft, roles, network, tasks, stop, diverged, peers, clients })
+    Ok(RunningNode { findings, raft, roles, leadership, network, tasks, stop, diverged, peers, clients })
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,

@@ -1,10 +1,11 @@
 //! Which process gets the lease in a failover by an operator.
 
 use super::candidates::{check_still_there, placement};
-use super::failover::failover;
+use super::failover::{failover, failover_to_the_end};
 use super::unary;
 use crate::failover::testing::{CLUSTER, acquire, command, freeze, holder, reason, report};
 use crate::sessions::KeyReport;
+use crate::test_nodes::eventually;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, Holder, KeyId, Policy};
 use interlock_health::{Part, SlowPart, Subject};
@@ -149,13 +150,17 @@ async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: b
     unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
 }
 
-/// Without it, a lost site pages once more for its agents.
+/// Without the region, a lost site pages once more for its agents. Without the version, nobody sees an old agent.
 #[tokio::test]
-async fn an_agent_is_in_the_region_of_its_renewal() {
+async fn an_agent_has_the_region_and_the_version_of_its_renewal() {
     let ((node, key), alpha) = (held(Policy::default()).await, holder("alpha", 1));
-    let request = v1::RenewRequest { region: Some("par".to_owned()), ..renewal(key, &alpha, true, true) };
+    let (region, version) = (Some("par".to_owned()), Some("1\n2".to_owned()));
+    let request = v1::RenewRequest { region, version, ..renewal(key, &alpha, true, true) };
     unary::renew(&node, alpha.signer.clone(), &request, Instant::now()).await.unwrap();
-    assert_eq!(node.sessions.read(|table| table.get(&alpha).unwrap().region.clone()), "par");
+    node.sessions.read(|table| {
+        let session = table.get(&alpha).unwrap();
+        assert_eq!((session.region.as_str(), session.report.version.as_deref()), ("par", Some("1 2")));
+    });
 }
 
 #[tokio::test]
@@ -220,6 +225,27 @@ async fn a_returned_identity_lease_goes_to_the_chosen_agent_only_if_it_is_still_
         let expected = if stays_ready { (Some(v1::DrainOutcome::GaveBack), &beta) } else { (None, &alpha) };
         assert_eq!((answer.ok().map(|it| it.drain()), &node.record(key).holder.unwrap()), expected);
     }
+}
+
+/// Bug: after Ctrl-C the holder stopped, but any host got the lease, and it returned to the primary.
+#[tokio::test]
+async fn a_failover_ends_as_ordered_although_its_caller_is_gone() {
+    let (alpha, beta) = (holder("alpha", 1), holder("beta", 1));
+    let (node, key) = held(Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await;
+    renew(&node, key, &alpha, true, true).await;
+    renew(&node, key, &beta, true, true).await;
+
+    let who = Identity::new("ops", Role::Operator).unwrap();
+    let must_stop =
+        eventually("an order to stop", async || renew(&node, key, &alpha, true, true).await.then_some(()));
+    tokio::select! {
+        answer = failover_to_the_end(node.shared.clone(), who, request(Some("beta"), false)) => panic!("{answer:?}"),
+        () = must_stop => {}
+    }
+
+    renew(&node, key, &beta, true, true).await;
+    node.apply(key, Action::Release { holder: alpha, epoch: Epoch(1), give_back: None }).await;
+    assert_eq!(eventually("a new holder", async || node.record(key).holder).await, beta);
 }
 
 /// Bug: a standby whose validator node was catching up was called healthy.

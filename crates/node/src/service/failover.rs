@@ -13,8 +13,26 @@ use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, K
 use interlock_proto::v1::DrainOutcome;
 use interlock_proto::v1::failover_response::Outcome;
 use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tonic::Status;
+
+/// Continues if the caller stops waiting. By then the holder of an identity lease may have stopped its validator, and
+/// the lease must still go where the operator wanted it.
+pub(super) async fn failover_to_the_end(
+    shared: Arc<Shared>,
+    who: Identity,
+    request: v1::FailoverRequest,
+) -> Result<v1::FailoverResponse, Status> {
+    let task = tokio::spawn(async move {
+        let mut stopping = shared.stopping.clone();
+        tokio::select! {
+            answer = failover(&shared, &who, &request) => Some(answer),
+            _ = stopping.wait_for(|stopping| *stopping) => None,
+        }
+    });
+    task.await.ok().flatten().unwrap_or_else(|| Err(Status::unknown("the node is shutting down")))
+}
 
 pub(super) async fn failover(
     shared: &Shared,

@@ -5,6 +5,7 @@ use crate::admission::caller::caller;
 use crate::audit_wire::encoded_record_to_wire;
 use crate::service::Shared;
 use crate::service::answer::{Reply, internal, no_verdict};
+use crate::service::failover::failover_to_the_end;
 use crate::service::keys::{self, KeyChange};
 use crate::service::keys_page::{page, with_evidence};
 use crate::service::many::Step;
@@ -268,7 +269,7 @@ impl Operator for OperatorService {
 
     async fn failover(&self, request: Request<v1::FailoverRequest>) -> Reply<v1::FailoverResponse> {
         let who = self.admit(&request, CHANGE).await?;
-        super::failover::failover(&self.shared, &who, request.get_ref()).await.map(Response::new)
+        failover_to_the_end(Arc::clone(&self.shared), who, request.into_inner()).await.map(Response::new)
     }
 
     async fn node_status(&self, request: Request<v1::NodeStatusRequest>) -> Reply<v1::NodeStatusResponse> {

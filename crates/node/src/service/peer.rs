@@ -114,7 +114,7 @@ impl Raft for PeerService {
     ) -> Reply<proto::TransferLeaderResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::transfer_from_wire(request.into_inner())?;
-        self.shared.leadership.note_transfer();
+        self.shared.leadership.note_transfer(*parsed.to_node_id(), parsed.from_leader().leader_id.term);
         let answer = self.shared.raft.handle_transfer_leader(parsed).await.map_err(fatal)?;
         let reason = answer.as_ref().err().map(ToString::to_string).unwrap_or_default();
         Ok(Response::new(proto::TransferLeaderResponse { accepted: answer.is_ok(), reason }))

@@ -66,9 +66,7 @@ pub(super) async fn renew(
     let answer = v1::RenewResponse { runs_for_ms, ..renewal.read(shared)? };
     let Renewal { holder, report, region } = &renewal;
     shared.sessions.renewed(holder, Some(report), received_at).map_err(too_many_sessions)?;
-    if let Some(region) = region {
-        shared.sessions.set_region(holder, region);
-    }
+    shared.sessions.describe(holder, region.as_ref(), request.version.as_deref());
     shared.sessions.certificate(holder, request.certificate_expires_at);
     if request.takes_stop_orders {
         shared.sessions.agent_reported(holder, request.active_epoch.map(Epoch));

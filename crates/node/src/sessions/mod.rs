@@ -19,7 +19,7 @@ pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
 use interlock_core::{Epoch, Holder, Incarnation, KeyId, Region, SignerId};
-use interlock_health::{Release, SignerReport};
+use interlock_health::{Release, SignerReport, one_line};
 use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -339,10 +339,15 @@ impl Sessions {
         }
     }
 
-    /// For a process without a stream.
-    pub(crate) fn set_region(&self, holder: &Holder, region: &Region) {
-        if let Some(session) = self.inner().table.get_mut(holder) {
+    /// Stores what a process without a stream says about itself.
+    pub(crate) fn describe(&self, holder: &Holder, region: Option<&Region>, version: Option<&str>) {
+        let mut inner = self.inner();
+        let Some(session) = inner.table.get_mut(holder) else { return };
+        if let Some(region) = region {
             region.as_str().clone_into(&mut session.region);
+        }
+        if let Some(version) = version {
+            Arc::make_mut(&mut session.report).version = Some(one_line(version));
         }
     }
 

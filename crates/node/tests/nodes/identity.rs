@@ -155,7 +155,25 @@ async fn the_lead_goes_to_the_node_that_the_holder_of_an_identity_lease_reaches(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_leadership_avoids_a_node_that_the_holder_does_not_reach() {
+async fn a_transfer_avoids_a_node_that_the_holder_does_not_reach() {
+    avoids_unreachable_nodes(async |cluster, _| {
+        transfer(cluster, Role::Operator, None).await.ok().map(|moved| moved.leader)
+    })
+    .await;
+}
+
+/// Bug: a leader that stopped chose its successor without the reports of the agents.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopping_leader_avoids_a_node_that_the_holder_does_not_reach() {
+    avoids_unreachable_nodes(async |cluster, leader| {
+        cluster.nodes[leader].as_ref()?.pass_leadership_on().await;
+        Some(cluster.leader().await).filter(|new| *new != leader).map(|new| new as u64 + 1)
+    })
+    .await;
+}
+
+/// `move_from` gets the index of the leader, and returns the ID of the new one.
+async fn avoids_unreachable_nodes(move_from: impl AsyncFn(&Cluster, usize) -> Option<u64>) {
     let (cluster, alpha, _) = running().await;
     // On a busy machine, the better voter is not always ready. Chance does not give so many right moves in a row.
     let mut right_moves = 0;
@@ -166,8 +184,8 @@ async fn the_leadership_avoids_a_node_that_the_holder_does_not_reach() {
         committed(async || cluster.signer(cluster.leader().await, alpha.name).renew(renewal.clone()).await)
             .await;
 
-        match transfer(&cluster, Role::Operator, None).await {
-            Ok(moved) if moved.leader != unreachable => right_moves += 1,
+        match move_from(&cluster, leader).await {
+            Some(new) if new != unreachable => right_moves += 1,
             _ => right_moves = 0,
         }
         if right_moves == 8 {
