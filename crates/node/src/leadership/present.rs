@@ -3,8 +3,8 @@
 
 use interlock_store::{Raft, TypeConfig};
 use openraft::Instant as _;
-use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver;
+use openraft::{RaftMetrics, ServerState};
 use std::time::Duration;
 
 /// Returns the leader, if it was reachable within `patience`. The leader itself needs answers of a majority. Other
@@ -31,12 +31,14 @@ pub(crate) fn hears_majority(metrics: &RaftMetrics<TypeConfig>, patience: Durati
     Some(metrics.last_quorum_acked?.elapsed() <= patience)
 }
 
-/// If the last answer of a quorum has just become too old for openraft, waits briefly for the next one. A caller that
-/// is refused would first ask the other nodes, which takes longer.
+/// openraft writes only after a recent answer of a quorum. If this leader is new, or that answer has just become too
+/// old, waits briefly for the next one. A caller that is refused would first ask the other nodes, which takes longer.
 pub(crate) async fn wait_for_quorum(raft: &Raft) {
     let lease = Duration::from_millis(raft.config().election_timeout_max);
-    let overdue = |metrics: &RaftMetrics<TypeConfig>| {
-        metrics.last_quorum_acked.filter(|_| !is_sole_voter(metrics))?.elapsed().checked_sub(lease)
+    let overdue = |metrics: &RaftMetrics<TypeConfig>| match metrics.last_quorum_acked {
+        _ if is_sole_voter(metrics) => None,
+        Some(acked) => acked.elapsed().checked_sub(lease),
+        None => (metrics.state == ServerState::Leader).then_some(Duration::ZERO),
     };
     let left = overdue(&raft.metrics().borrow_watched()).and_then(|overdue| lease.checked_sub(overdue));
     if left.is_some() {
