@@ -55,7 +55,9 @@ pub enum AgentError {
     OtherCluster { pinned: ClusterId, answered: ClusterId },
     #[error("signer {signer} is not registered for key {key}")]
     NotRegistered { signer: SignerId, key: KeyName },
-    #[error("key {key} has no identity lease: set it with `interlock key policy --lease-ttl`")]
+    #[error(
+        "key {key} has no identity lease: set it with `interlock key policy NAME --lease-ttl MS --reason TEXT`"
+    )]
     SignPath { key: KeyName },
     #[error("lease.ttl_ms is {configured}, key {key} has lease_ttl_ms {registered}: they must be equal")]
     OtherTtl { key: KeyName, configured: u64, registered: u64 },

@@ -53,7 +53,7 @@ follower() {
 keyfile() {
   follower
   settings NODE_USER VALIDATOR_KEY COMMAND IDENTITY
-  programs setpriv sha256sum identity "${COMMAND%%[[:space:]]*}"
+  programs setpriv unshare mount sha256sum identity "${COMMAND%%[[:space:]]*}"
   id "$NODE_USER" > /dev/null 2>&1 || fail "user $NODE_USER does not exist: correct NODE_USER in $conf"
   if [ -z "${FOLLOWER_COMMAND:-}${PLACE:-}" ]; then settings FOLLOWER_KEY; fi
   [ -z "${FOLLOWER_KEY:-}" ] || files "$FOLLOWER_KEY"
@@ -74,6 +74,7 @@ keyfile() {
   newest=$(block_time) || true
   { [ "${newest:-0}" -eq 0 ] || { [ "$newest" -ge 1000000000 ] && [ "$newest" -le "$(($(date +%s) + 3600))" ]; }; } 2> /dev/null ||
     fail "block_time prints '$newest', but must print seconds since 1970: correct $conf"
+  [ "${newest:-0}" -eq 0 ] || [ -n "$(identity)" ] || fail "the node has blocks, but identity prints nothing: correct $conf"
 }
 
 # shellcheck disable=SC2086 # VALIDATOR and FIREDANCER are commands with arguments

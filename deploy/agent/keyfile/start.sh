@@ -6,7 +6,8 @@ conf=${1:?give the path of keyfile.conf}
 . "${0%/*}/../common/rules.sh"
 . "${0%/*}/keys.sh"
 
-case ${2:-} in
+role=${2:-}
+case $role in
   validator)
     KEY=$VALIDATOR_KEY
     command=$COMMAND
@@ -16,7 +17,7 @@ case ${2:-} in
     KEY=${FOLLOWER_KEY:-}
     command=${FOLLOWER_COMMAND:-$COMMAND}
     ;;
-  *) fail "'${2:-}' is no role: use validator or follower" ;;
+  *) fail "'$role' is no role: use validator or follower" ;;
 esac
 
 HOME=$(getent passwd "$NODE_USER" | cut -d : -f 6)
@@ -27,5 +28,12 @@ set -- setpriv --reuid="$NODE_USER" --regid="$(id -g "$NODE_USER")" --init-group
 if [ -n "${PLACE:-}" ]; then
   [ ! -L "$PLACE" ] || "$@" rm "$PLACE"
   [ -z "$KEY" ] || "$@" ln -s -T "$KEY" "$PLACE"
+fi
+
+# The node's own settings can name the key with stake too. So for the follower, each file of that key is empty.
+if [ "$role" = follower ]; then
+  # shellcheck disable=SC2016 # for the inner shell
+  hide='find -L "$0" -type f -print0 | xargs -0 -n 1 mount --bind /dev/null && exec "$@"'
+  set -- unshare --mount --propagation slave sh -c "$hide" "$VALIDATOR_KEY" "$@"
 fi
 eval "exec \"\$@\" $(printf %s "$command" | tr '\n' ' ')"

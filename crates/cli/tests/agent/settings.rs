@@ -49,6 +49,16 @@ fn run(host: &TempDir, chain: &str, script: &str, mistake: &str) -> (Option<i32>
     (output.status.code(), String::from_utf8(output.stderr).unwrap())
 }
 
+/// `start` needs mounts. Without them, the test is skipped.
+fn can_start() -> bool {
+    let tried = Command::new("unshare").args(["--map-root-user", "--mount", "true"]).status();
+    let is_allowed = tried.is_ok_and(|status| status.success());
+    if !is_allowed {
+        interlock_testkit::skip("no user namespaces");
+    }
+    is_allowed
+}
+
 /// Starts the node of `keyfile` with the settings of the last `run`. Returns what it printed.
 fn start(host: &TempDir, role: &str) -> Result<String, String> {
     // Only root can set the groups.
@@ -56,7 +66,8 @@ fn start(host: &TempDir, role: &str) -> Result<String, String> {
     std::fs::write(&setpriv, "#!/bin/sh\nshift 3\nexec \"$@\"\n").unwrap();
     std::fs::set_permissions(setpriv, std::fs::Permissions::from_mode(0o755)).unwrap();
 
-    let mut command = Command::new(example("keyfile/start.sh"));
+    let mut command = Command::new("unshare");
+    command.arg("--map-root-user").arg(example("keyfile/start.sh"));
     command.env("PATH", format!("{}:{}", host.path().display(), std::env::var("PATH").unwrap()));
     let output = command.args(["./hooks.conf", role]).current_dir(host.path()).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
@@ -95,6 +106,7 @@ fn verify_names_each_mistake() {
         ("keyfile", "NODE_USER=nobody; touch keys/closed; chmod 0 keys/closed", "nobody cannot read"),
         ("keyfile", "rm keys/closed; block_time() { echo 12345; }", "must print seconds"),
         ("keyfile", "block_time() { date -I; }", "must print seconds"),
+        ("keyfile", "block_time() { date +%s; }", "identity prints nothing"),
         ("monad", "", "ADDRESS still has the placeholder"),
     ] {
         let (code, text) = run(&host, chain, "common/verify.sh", mistake);
@@ -104,6 +116,9 @@ fn verify_names_each_mistake() {
 
 #[test]
 fn the_follower_of_a_key_file_never_starts_with_the_key_with_stake() {
+    if !can_start() {
+        return;
+    }
     let host = host();
     for settings in ["unset PLACE; COMMAND='ls\n $KEY'", "COMMAND='ls place/'"] {
         assert_eq!(run(&host, "keyfile", "common/verify.sh", settings), (Some(0), String::new()));
@@ -133,8 +148,26 @@ fn the_follower_of_a_key_file_never_starts_with_the_key_with_stake() {
     }
 }
 
+/// Bug: the settings of Bor named the key, so both hosts made blocks, and no check saw it.
+#[test]
+fn a_follower_that_finds_the_key_with_stake_by_itself_cannot_read_it() {
+    if !can_start() {
+        return;
+    }
+    let host = host();
+    std::fs::write(host.path().join("node"), "cat keys/session link/session; ls \"$1\"").unwrap();
+    for key in ["keys", "keys/session", "link"] {
+        run(&host, "keyfile", "common/verify.sh", &format!("VALIDATOR_KEY={key} COMMAND='sh node $KEY'"));
+        assert_eq!(start(&host, "follower").as_deref(), Ok("rotated\n"), "{key}");
+        assert!(start(&host, "validator").unwrap().starts_with("secretsecret"), "{key}");
+    }
+}
+
 #[test]
 fn only_the_holder_of_a_key_file_may_show_the_identity_with_stake() {
+    if !can_start() {
+        return;
+    }
     let host = host();
     let units = "SYSTEMCTL=units\nunits() { echo \"$*\" >> log; echo ActiveState=$STATE; }\nblock_time() { date +%s; }";
     let log = || std::fs::read_to_string(host.path().join("log")).unwrap();
