@@ -17,7 +17,7 @@ pub enum TargetError {
     #[error("{0}: only https, and http on this machine")]
     Scheme(String),
     /// Others on the network could read the traffic.
-    #[error("{host} is another machine: use https, or allow http explicitly")]
+    #[error("{host} is another machine: use https, or for a webhook or Vault set `allow_http = true`")]
     PlainHttp { host: String },
     #[error("cannot read the CAs in {path}: {reason}")]
     Authorities { path: PathBuf, reason: String },

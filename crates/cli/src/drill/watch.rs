@@ -52,12 +52,22 @@ impl<'a> Watcher<'a> {
         patience: Duration,
     ) -> Result<Timing, String> {
         let deadline = Instant::now() + patience;
-        let mut trail = Trail { holder, epoch, granted_at_ms: None, granted: false, seen: Timing::default() };
+        let mut trail = Trail {
+            holder,
+            epoch,
+            granted_at_ms: None,
+            granted: false,
+            is_lost: false,
+            seen: Timing::default(),
+        };
         trail.seen.last_height = self.key.approved.map(|approved| approved.height);
         let key = interlock_proto::key_id(&self.key.key_id).map_err(|error| error.to_string())?;
         loop {
             let page = self.source.page(self.from, Some(key)).await.map_err(|error| error.to_string())?;
             page.stored.iter().for_each(|stored| trail.read(stored));
+            if trail.is_lost {
+                return Err("it lost the lease before its first approval: see `interlock events`".to_owned());
+            }
             if trail.seen.first_height.is_some() || (page.end && Instant::now() >= deadline) {
                 return Ok(trail.seen);
             }
@@ -100,6 +110,8 @@ struct Trail<'a> {
     holder: &'a Holder,
     epoch: Epoch,
     granted: bool,
+    /// The lease moved on before the first approval.
+    is_lost: bool,
     granted_at_ms: Option<u64>,
     seen: Timing,
 }
@@ -113,6 +125,12 @@ impl Trail<'_> {
             (self.granted, self.granted_at_ms) = (true, record.applied_at_ms);
             return;
         }
+        let is_next_grant = self.granted && matches!(record.verdict, Verdict::Granted(_));
+        self.is_lost |= is_next_grant && self.seen.first_height.is_none();
+        if self.is_lost {
+            return;
+        }
+
         let Some(height) = height_of(&record.command.action, &record.verdict) else { return };
         if !self.granted {
             self.seen.last_height = self.seen.last_height.max(Some(height));
@@ -185,7 +203,14 @@ mod tests {
         let added = state.apply(LogPosition { log_index: 1, item: 1 }, &add);
         assert!(matches!(added, Verdict::Changed { .. }), "{added:?}");
         let (holder, epoch) = (&holder("beta"), Epoch(epoch));
-        let mut trail = Trail { holder, epoch, granted: false, granted_at_ms: None, seen: Timing::default() };
+        let mut trail = Trail {
+            holder,
+            epoch,
+            granted: false,
+            is_lost: false,
+            granted_at_ms: None,
+            seen: Timing::default(),
+        };
         for (log_index, action) in (2..).zip(actions) {
             let (at, command) =
                 (LogPosition { log_index, item: 0 }, Command { cluster, key: add.key, action });
@@ -214,6 +239,16 @@ mod tests {
     fn an_approval_of_a_later_holder_does_not_count() {
         assert_eq!(
             seen(1, vec![grant("beta", 1), grant("alpha", 2), vote("alpha", 2, 11)]),
+            Timing::default()
+        );
+    }
+
+    /// Bug: the drill reported the heights that the other signer had signed in between as missed.
+    #[test]
+    fn an_approval_under_a_later_lease_does_not_count() {
+        let away = [grant("beta", 1), grant("alpha", 2), vote("alpha", 2, 11)];
+        assert_eq!(
+            seen(1, [&away[..], &[grant("beta", 3), vote("beta", 3, 30)]].concat()),
             Timing::default()
         );
     }

@@ -160,4 +160,5 @@ interlock backup save --out "restored-$(date -u +%Y-%m-%d-%H%M%S).backup" --conf
 [ ! -e "$run/refused" ] || { cat "$run/refused"; missed=yes; }
 [ ! -s "$run/waiting" ] || { cat "$run/waiting"; missed=yes; }
 [ -z "$missed" ] || fail "cluster $cluster runs, but the restore is not complete: do what is said above, and repeat this command"
+echo "note: close the open incidents of the old cluster in your pager" >&2
 echo "cluster $cluster is restored. Check it with: interlock status"

@@ -150,7 +150,7 @@ async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: b
     unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
 }
 
-/// Without the region, a lost site pages once more for its agents. Without the version, nobody sees an old agent.
+/// Without the region, a lost site pages once more for its agents. Without the version, no operator sees an old agent.
 #[tokio::test]
 async fn an_agent_has_the_region_and_the_version_of_its_renewal() {
     let ((node, key), alpha) = (held(Policy::default()).await, holder("alpha", 1));
