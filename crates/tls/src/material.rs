@@ -424,7 +424,12 @@ fn client_config(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 ) -> Result<ClientConfig, Error> {
-    let mut config = ClientConfig::builder_with_provider(crypto_provider())
+    // A rustls server chooses P-384 whenever it is offered. That is slow with ring, and all signers connect at once
+    // to a guard node that has started. Servers still accept it from other clients.
+    let mut provider = Arc::unwrap_or_clone(crypto_provider());
+    provider.kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
+
+    let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&TLS13])?
         .with_webpki_verifier(Arc::clone(servers))
         .with_client_auth_cert(chain, key)?;

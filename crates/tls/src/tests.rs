@@ -278,6 +278,21 @@ async fn connect(server: &TlsMaterial, client: &TlsMaterial) -> Result<(), Strin
 }
 
 #[tokio::test]
+async fn both_sides_agree_on_the_fast_key_exchange() {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let files = files(directory.path(), "node");
+    place(&files, &authority.issuer.pem(), &authority.issue("1.node.interlock", 1, YEAR));
+    let node = files.load().unwrap();
+
+    let (near, far) = tokio::io::duplex(64 * 1024);
+    let name = node.identity().dns_name().try_into().unwrap();
+    let (_accepted, connected) = tokio::join!(node.accept(far, Speaks::Http2), node.connect(name, near));
+
+    let group = connected.unwrap().stream.get_ref().1.negotiated_key_exchange_group().unwrap();
+    assert_eq!(group.name(), tokio_rustls::rustls::NamedGroup::X25519);
+}
+
+#[tokio::test]
 async fn an_open_connection_ends_when_its_certificate_is_revoked_on_either_side() {
     let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
     let (node_files, signer_files) = (files(directory.path(), "node"), files(directory.path(), "signer"));
