@@ -11,6 +11,8 @@ use crate::scenario::{Direction, DiskTrouble, Fault, Shape, Target};
 const HANGS_AFTER: Duration = Duration::from_secs(30);
 /// In a fleet, such a sync or round trip loses blocks. A slower part may count as dead.
 const TOO_SLOW: Range<Duration> = Duration::from_millis(400)..Duration::from_millis(500);
+/// On a chain with longer blocks, it loses none.
+const FAST_BLOCKS: Duration = Duration::from_secs(1);
 const DISCONNECTED: &[&str] = &["signer_disconnected"];
 /// A process stops if a write that it needs fails.
 const BAD_DISK: &[&str] = &["signer_unfit", "signer_disconnected"];
@@ -38,6 +40,8 @@ pub(crate) enum KeyKind {
 pub(crate) struct JudgedKey {
     pub(crate) name: String,
     pub(crate) kind: KeyKind,
+    /// Only of a CometBFT chain.
+    pub(crate) block_time: Option<Duration>,
     pub(crate) signers: Vec<KeySigner>,
 }
 
@@ -140,7 +144,9 @@ pub(super) fn slow_in_fleet(fault: &Fault, what: &str, keys: &[JudgedKey]) -> Ve
         _ => return Vec::new(),
     };
 
-    let signers = || keys.iter().filter(|key| key.kind == KeyKind::Whole).flat_map(|key| &key.signers);
+    let is_fast = |key: &&JudgedKey| key.block_time.is_some_and(|time| time <= FAST_BLOCKS);
+    let signers =
+        || keys.iter().filter(|key| key.kind == KeyKind::Whole).filter(is_fast).flat_map(|key| &key.signers);
     let about = |name: &str| match name.strip_prefix("guard-") {
         Some(id) => Some(format!("guard node {id}")),
         None => signers().find(|it| it.process == name).map(|it| format!("signer {}", it.name)),

@@ -9,6 +9,9 @@ use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
 use crate::scenario::{Fault, LoadPlan};
 use crate::schedule::Scheduled;
 
+/// A disk that stalls is still named for this long. It may only be between two stalls.
+const STALL_SHOWN_MS: u64 = 60_000;
+
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
     /// `None`: the scenario has no webhook.
@@ -98,16 +101,23 @@ impl Facts<'_> {
         self.faults.iter().filter_map(|fault| Some((fault, fault.from_ms?, fault.to_ms?)))
     }
 
+    /// The faults that may still be shown at this time.
+    fn recent(&self, at_ms: u64) -> impl Iterator<Item = &FaultRecord> {
+        self.spans().filter_map(move |(fault, from_ms, to_ms)| {
+            let is_stall = matches!(self.planned(fault), Some(Fault::StallingDisk(..)));
+            let over_ms = if is_stall { to_ms + STALL_SHOWN_MS } else { to_ms };
+            (from_ms..over_ms + self.promised_ms).contains(&at_ms).then_some(fault)
+        })
+    }
+
     pub(super) fn is_quiet(&self, at_ms: u64) -> bool {
-        at_ms >= self.promised_ms
-            && self.spans().all(|(_, from, to)| at_ms < from || at_ms >= to + self.promised_ms)
+        at_ms >= self.promised_ms && self.recent(at_ms).next().is_none()
     }
 
     /// Whether all that happened shortly before was the planned work of an operator.
     pub(super) fn follows_only_tasks(&self, at_ms: u64) -> bool {
-        let mut near = self.spans().filter(|(_, from, to)| (*from..to + self.promised_ms).contains(&at_ms));
         at_ms >= self.promised_ms
-            && near.all(|(fault, ..)| self.planned(fault).is_some_and(Fault::is_planned))
+            && self.recent(at_ms).all(|fault| self.planned(fault).is_some_and(Fault::is_planned))
     }
 
     /// Another fault can hide this one. Without a leader, for example, nothing is known about signers.

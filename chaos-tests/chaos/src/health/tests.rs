@@ -6,11 +6,23 @@ use std::time::Duration;
 use super::expected::{expected, slow_in_fleet};
 use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Message, Shown, judge};
 use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
-use crate::scenario::{Fault, Target};
+use crate::scenario::{Fault, Stalls, Target};
 use crate::schedule::Scheduled;
 
 /// Guard node 2 is dead from second 40 to second 90. The first `places` show this problem in these seconds.
 fn run(
+    about: &str,
+    seconds: &Range<u64>,
+    places: usize,
+    gaps: Vec<Gap>,
+    sent: [Option<&[Message]>; 2],
+) -> (Vec<HealthRecord>, Vec<String>) {
+    run_with(Fault::Kill(Target::Node), about, seconds, places, gaps, sent)
+}
+
+/// The same with another fault in these seconds.
+fn run_with(
+    fault: Fault,
     about: &str,
     seconds: &Range<u64>,
     places: usize,
@@ -24,7 +36,7 @@ fn run(
             Some(Vec::from_iter((place < places && seconds.contains(&second)).then(|| problem.clone())))
         }),
     };
-    let (at, fault) = (Duration::from_secs(40), Fault::Kill(Target::Node));
+    let at = Duration::from_secs(40);
     let happened = FaultRecord {
         number: 1,
         kind: "kill".into(),
@@ -76,11 +88,21 @@ fn each_broken_promise_is_a_violation() {
 }
 
 #[test]
+fn a_stalling_disk_may_be_named_for_one_minute_more() {
+    let stalls = Stalls { delay: Duration::from_millis(1_200), every: Duration::from_secs(6) };
+    for (shown_until, expected) in [(180, 0), (181, 1)] {
+        let fault = Fault::StallingDisk(Target::Node, stalls);
+        let (_, violations) = run_with(fault, "guard node 2", &(45..shown_until), 3, Vec::new(), [None; 2]);
+        assert_eq!(violations.len(), expected, "{violations:?}");
+    }
+}
+
+#[test]
 fn a_lost_signer_is_named_with_its_effect_on_each_of_its_keys() {
     let key = |name: &str, kind, signers: &[&str]| {
         let signer =
             |name: &&str| KeySigner { name: (*name).into(), process: (*name).into(), host: (*name).into() };
-        JudgedKey { name: name.into(), kind, signers: signers.iter().map(signer).collect() }
+        JudgedKey { name: name.into(), kind, block_time: None, signers: signers.iter().map(signer).collect() }
     };
     let keys = [
         key("split", KeyKind::Split, &["alpha", "beta", "gamma"]),
@@ -141,12 +163,17 @@ fn messages(sent: &[(u64, &str)]) -> Vec<Message> {
 }
 
 #[test]
-fn each_slow_part_of_the_fleet_must_be_named() {
-    let alpha = KeySigner { name: "alpha".into(), process: "alpha".into(), host: "alpha".into() };
-    let keys = [JudgedKey { name: "whole".into(), kind: KeyKind::Whole, signers: vec![alpha] }];
+fn each_slow_part_of_the_fleet_must_be_named_if_it_loses_blocks() {
+    let key = |name: &str, seconds| JudgedKey {
+        name: name.into(),
+        kind: KeyKind::Whole,
+        block_time: Some(Duration::from_secs(seconds)),
+        signers: vec![KeySigner { name: name.into(), process: name.into(), host: name.into() }],
+    };
+    let keys = [key("alpha", 1), key("beta", 6)];
     let faults = crate::scenario::preset("fleet").unwrap().scenario().random.unwrap().weighted;
     for (_, fault) in faults {
-        let found = slow_in_fleet(&fault, "alpha, alpha-agent, guard-2: slow", &keys);
+        let found = slow_in_fleet(&fault, "alpha, alpha-agent, beta, guard-2: slow", &keys);
         let abouts: Vec<_> = found.iter().map(|it| it.about.as_str()).collect();
         assert_eq!(abouts == ["signer alpha", "guard node 2"], fault.kind().starts_with("slow"), "{fault:?}");
     }

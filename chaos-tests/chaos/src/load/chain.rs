@@ -128,6 +128,10 @@ impl Chain {
         Self { clock, plan, chain_id: chain_id.to_owned(), validator_address, rpc }
     }
 
+    pub(crate) fn block_time(&self) -> Duration {
+        self.plan.height
+    }
+
     /// How late the node beside this signer is now.
     pub(super) fn lag(&self, signer: usize) -> Duration {
         let thousandths = (mix(self.plan.seed ^ mix(signer as u64)) % 1_000) as u32;

@@ -257,14 +257,16 @@ impl World {
                 let name = if kind == KeyKind::IdentityLease { &process } else { &host }.clone();
                 KeySigner { name, process, host }
             };
-            JudgedKey { name: name.to_owned(), kind, signers: stations.into_iter().map(signer).collect() }
+            let signers = stations.into_iter().map(signer).collect();
+            JudgedKey { name: name.to_owned(), kind, block_time: None, signers }
         };
         let mut keys = Vec::new();
-        for guarded in &self.keys {
+        for (guarded, chain) in self.keys.iter().zip(&self.chains) {
             let kind = if guarded.is_split { KeyKind::Split } else { KeyKind::Whole };
             let signers =
                 self.signers.iter().filter(|signer| guarded.signer_names().contains(&signer.host()));
-            keys.push(key(&guarded.name, kind, signers.collect()));
+            let block_time = Some(chain.block_time());
+            keys.push(JudgedKey { block_time, ..key(&guarded.name, kind, signers.collect()) });
         }
         for shared in &self.ethereum.keys {
             keys.push(key(&shared.name, KeyKind::Ethereum, self.ethereum.signers.iter().collect()));
