@@ -37,6 +37,18 @@ fn a_slow_site_loses_the_leadership_and_its_leases() {
     );
 }
 
+/// A round trip of 230 ms delays only the votes of the split key.
+#[test]
+fn a_signer_is_named_if_only_one_of_its_keys_is_late() {
+    let outcome = passed("link leader-and-holder 190 sudden");
+    assert!(has(&outcome.problems, "slow signer alpha"), "{outcome:#?}");
+}
+
+#[test]
+fn slow_signatures_of_a_holder_do_not_count_as_a_late_validator_node() {
+    assert_eq!(passed("disk everywhere 390 sudden").lease_moves, [""; 0]);
+}
+
 /// No standby sees the requests of a generic key, and the holder's own report waits in a full link.
 #[test]
 fn a_congested_holder_loses_its_generic_key_in_time() {

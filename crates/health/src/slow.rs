@@ -42,6 +42,8 @@ pub struct SlowPart {
     pub takes: Duration,
     /// Of the key that was measured. `None`: unknown, or no key was.
     pub block_time: Option<Duration>,
+    /// That key is split, so each vote waits for the part twice.
+    pub is_split: bool,
     /// Blocks are lost while this part has the work.
     pub loses_blocks: bool,
 }

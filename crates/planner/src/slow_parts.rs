@@ -26,10 +26,10 @@ impl Finding {
 }
 
 /// A finding belongs to the key that the part harms most. For that key, it ends last.
-fn harm(part: &SlowPart) -> (bool, bool) {
+fn harm(part: &SlowPart) -> (bool, bool, bool) {
     // Not the shortest block time: that is often one of a validator node that catches up.
     let has_short_blocks = allowed_wait(part.block_time) < allowed_wait(None);
-    (part.loses_blocks, has_short_blocks)
+    (part.loses_blocks, has_short_blocks, part.is_split)
 }
 
 #[derive(Debug, Clone, Default)]
@@ -112,7 +112,14 @@ mod tests {
 
     fn slow_disk(sync_ms: u64, loses_blocks: bool) -> SlowPart {
         let takes = Duration::from_millis(sync_ms);
-        SlowPart { subject: Subject::Node(4), part: Part::Disk, takes, block_time: None, loses_blocks }
+        SlowPart {
+            subject: Subject::Node(4),
+            part: Part::Disk,
+            takes,
+            block_time: None,
+            is_split: false,
+            loses_blocks,
+        }
     }
 
     proptest! {

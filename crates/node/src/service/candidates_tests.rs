@@ -279,6 +279,7 @@ async fn a_standby_that_would_lose_blocks_needs_force_only_while_the_holder_work
             part: Part::Disk,
             takes: Duration::from_millis(900),
             block_time: None,
+            is_split: false,
             loses_blocks: true,
         };
         for turn in 0..20 {

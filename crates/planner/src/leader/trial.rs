@@ -70,6 +70,13 @@ impl NodeTrial {
             (Part::Disk, node.sync)
         };
         let loses_blocks = node.cost() >= self.lease;
-        SlowPart { subject: Subject::Node(node.id), part, takes, block_time: None, loses_blocks }
+        SlowPart {
+            subject: Subject::Node(node.id),
+            part,
+            takes,
+            block_time: None,
+            is_split: false,
+            loses_blocks,
+        }
     }
 }

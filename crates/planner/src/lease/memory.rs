@@ -90,6 +90,7 @@ impl Memory {
             granted_above: self.granted_above.flatten(),
             since: able_since.max(facts.watching_since),
             unfrozen_at: self.unfrozen_at,
+            signing_takes: self.trial.as_deref().map(Trial::holder_cost).unwrap_or_default(),
         };
         self.unsigned = blame.unsigned(facts, self.unsigned.take());
 

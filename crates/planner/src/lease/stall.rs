@@ -94,6 +94,8 @@ pub(super) struct Blame {
     pub(super) since: Instant,
     /// When the key was last unfrozen, or left its quarantine.
     pub(super) unfrozen_at: Option<Instant>,
+    /// What one signature of the holder took in its newest trial.
+    pub(super) signing_takes: Duration,
 }
 
 impl Blame {
@@ -127,7 +129,9 @@ impl Blame {
         if holder.asked?.height != standby.asked?.height || standby.height_at? < self.since {
             return None;
         }
-        holder.height_at?.checked_duration_since(standby.height_at?)
+
+        // A holder reports a request only with its answer.
+        holder.height_at?.checked_duration_since(standby.height_at? + self.signing_takes)
     }
 
     /// The request to a standby that counts, open or refused.

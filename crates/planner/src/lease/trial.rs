@@ -134,6 +134,10 @@ impl Trial {
         self.others.iter().any(|standby| self.advantage_of(standby).is_some())
     }
 
+    pub(super) fn holder_cost(&self) -> Duration {
+        self.cost(&self.holder)
+    }
+
     pub(super) fn holder_loses_blocks(&self) -> bool {
         self.not_included.is_some() || self.loses_blocks(&self.holder)
     }
@@ -302,7 +306,14 @@ impl Trial {
 
     fn part(&self, signer: &SignerTime, part: Part, takes: Duration) -> SlowPart {
         let subject = Subject::Signer(signer.process.signer.clone());
-        SlowPart { subject, part, takes, block_time: self.block_time(), loses_blocks: false }
+        SlowPart {
+            subject,
+            part,
+            takes,
+            block_time: self.block_time(),
+            is_split: self.is_split,
+            loses_blocks: false,
+        }
     }
 
     fn loses_blocks(&self, signer: &SignerTime) -> bool {

@@ -206,6 +206,22 @@ fn a_finding_stays_while_the_part_is_too_slow_for_short_blocks() {
 }
 
 #[test]
+fn a_finding_stays_while_the_part_is_slow_only_for_a_split_key() {
+    let (split, whole) = ((Some(KEY), true), (Some(KeyId([8; 32])), false));
+    for keys in [[split, whole], [whole, split]] {
+        let (mut parts, now) = (SlowParts::default(), Instant::now());
+        for (round_trip_ms, at) in [(260, now), (230, now + MEASURE_AGAIN)] {
+            for (key, is_split) in keys {
+                let mut times = Trial { is_split, ..trial(signer("alpha", 2), signer("beta", 15)) };
+                times.others[0].round_trip = ms(round_trip_ms);
+                parts.record(key, times.slow_parts(), at);
+            }
+        }
+        assert_eq!(parts.problems(now + MEASURE_AGAIN).len(), 1, "{keys:?}");
+    }
+}
+
+#[test]
 fn the_cosigners_are_not_blamed_for_a_slow_disk() {
     for (sync_ms, text) in [(400, "a sync on beta"), (2, "a signature on beta")] {
         let mut times = Trial { is_split: true, ..trial(signer("alpha", 2), signer("beta", sync_ms)) };
