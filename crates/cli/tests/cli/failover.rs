@@ -56,9 +56,16 @@ impl Chain {
     }
 }
 
-/// A guard cluster of one node, the signers alpha and beta, and the chain that sends requests to both. Alpha runs in
-/// `interlock-signer`, and beta in `interlock`.
+/// A guard cluster of one node, the signers alpha and beta, and the chain that sends requests to both.
 fn world() -> (Guard, [Running; 2], Chain) {
+    let (guard, signers, validators) = idle_world();
+    let chain = Chain::run(validators.into());
+    chain.goes_on();
+    (guard, signers, chain)
+}
+
+/// The same with validator nodes that request nothing yet. Alpha runs in `interlock-signer`, and beta in `interlock`.
+fn idle_world() -> (Guard, [Running; 2], [Validator; 2]) {
     let guard = Guard::start();
     let scratch = &guard.scratch;
     assert_eq!(scratch.run("pki issue --dir pki --role signer --name beta").code, 0);
@@ -78,9 +85,7 @@ fn world() -> (Guard, [Running; 2], Chain) {
     let (first, alpha) = start("alpha", "interlock-signer");
     guard.wait_for_holder("alpha");
     let (second, beta) = start("beta", "signer");
-    let chain = Chain::run(vec![first, second]);
-    chain.goes_on();
-    (guard, [alpha, beta], chain)
+    (guard, [alpha, beta], [first, second])
 }
 
 /// Repeats a command that is refused until the standby has caught up.
@@ -149,9 +154,9 @@ fn a_key_is_moved_by_hand_and_drilled_and_it_is_told() {
 
 #[test]
 fn a_drill_without_a_healthy_standby_moves_nothing() {
-    let (guard, signers, chain) = world();
-    chain.end();
-    let [alpha, beta] = signers;
+    // No chain runs. At its end, the lease would move if the node of alpha left first.
+    let (guard, [alpha, beta], [mut node_of_alpha, _node_of_beta]) = idle_world();
+    node_of_alpha.prevote(1, 1).unwrap();
     drop(beta);
     until("the end of beta's session", || {
         guard.json("cluster status")["signers"].as_array().unwrap().len() <= 1
