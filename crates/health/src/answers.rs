@@ -46,7 +46,9 @@ pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
         (Confirmation::TwoClusters(text), _) => Some(Problem::of(Kind::TwoClusters, cluster, text)),
         (Confirmation::Unconfirmed(text), _) => Some(Problem::of(Kind::Unconfirmed, cluster, text)),
         (_, None) => Some(Problem::of(Kind::NoLeader, cluster, "its keys are not known")),
-        (_, Some(0)) => Some(Problem::of(Kind::NoKeys, cluster, "it has no keys: add one")),
+        (_, Some(0)) => {
+            Some(Problem::of(Kind::NoKeys, cluster, "it has no keys that your certificate may see: add one"))
+        }
         _ if facts.has_unjudged_keys => {
             let text = "the health of its keys is unknown: the leader runs an older release";
             Some(Problem::of(Kind::OlderRelease, cluster, text))

@@ -32,6 +32,8 @@ pub enum Link {
     /// This node knows no session.
     None,
     Closed(Duration),
+    /// An agent has returned the lease, which ends its session. The renewal that opens the next one is not late yet.
+    Returning,
     Silent(Duration),
     /// The signer is connected, but reports nothing about this key.
     WithoutKey,
@@ -78,9 +80,8 @@ impl SignerFacts<'_> {
                 "its release is too old for this key: upgrade it"
             }
             (Link::WithoutKey, _) => "none of its connected processes has this key",
-            (Link::None | Link::Closed(_) | Link::Silent(_) | Link::Open { is_fit: true, .. }, _) => {
-                return None;
-            }
+            (Link::None | Link::Closed(_) | Link::Returning | Link::Silent(_), _)
+            | (Link::Open { is_fit: true, .. }, _) => return None,
             (_, Some(Fault::Watermark)) => "it cannot write its local watermark",
             _ if self.disk_failed => "its disk fails or hangs",
             (_, Some(Fault::KeyStore)) if is_split => "too few cosigners answer it",
@@ -150,7 +151,7 @@ pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec
         Link::Open { catching_up: lasted @ Some(_), .. } => {
             add(Kind::HolderCatchingUp, "has a validator node that is catching up", lasted);
         }
-        Link::Open { .. } | Link::WithoutKey => {}
+        Link::Open { .. } | Link::WithoutKey | Link::Returning => {}
     }
 }
 
@@ -158,6 +159,10 @@ pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec
 /// shared key sign, so the last one of several is like a holder without a standby.
 pub(crate) fn assess_reserve(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
     let standbys = facts.others.iter().filter(|signer| !signer.is_cosigner_only());
+    if standbys.clone().any(|signer| signer.link == Link::Returning) {
+        return None;
+    }
+
     let ready = standbys.clone().filter(|signer| signer.is_ready && !signer.is_too_old(facts.record)).count();
     let is_shared = facts.record.policy.shared;
     let is_expected = standbys.count() > usize::from(facts.holder.is_none()) && !facts.has_no_duties();
@@ -205,6 +210,7 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
     let lasted = match signer.link {
         Link::None | Link::WithoutKey => None,
         Link::Closed(lasted) | Link::Silent(lasted) => Some(lasted),
+        Link::Returning => return None,
         Link::Open { .. } if signer.is_cosigner_only() || !facts.needs_node() => return None,
         Link::Open { .. } if facts.is_unasked(signer) => return Some(assess_unasked(facts, signer)),
         Link::Open { node_gone: lasted @ Some(_), .. } => {

@@ -239,6 +239,7 @@ fn signer<'a>(
 ) -> SignerFacts<'a> {
     let age = |since| view.now.saturating_duration_since(since);
     let link = session.map_or(Link::None, |session| match (session.closed_at, session.keys.get(&key)) {
+        _ if session.is_returning(view.now, view.settings.heartbeat_timeout()) => Link::Returning,
         (Some(closed_at), _) => Link::Closed(age(closed_at)),
         _ if view.is_silent(session) => Link::Silent(age(session.heard_at)),
         (_, None) => Link::WithoutKey,

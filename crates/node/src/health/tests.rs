@@ -49,6 +49,37 @@ async fn the_heartbeats_of_the_signers_are_the_facts() {
     }
 }
 
+/// Its session ends before the lease is free, and begins again one round trip after that.
+#[tokio::test]
+async fn an_agent_that_returns_its_lease_is_missed_only_if_it_does_not_renew_in_time() {
+    let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
+    let key = node.add_keys(1, Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await[0];
+    node.apply(key, acquire(&alpha)).await;
+    let renew = |agent, at| node.sessions.renewed(agent, Some(&KeyReport { key, ..report(None) }), at);
+    let kinds_at = |at| {
+        let mut kinds = Vec::new();
+        KeyLook::new(&node.health, Viewpoint::Leader).check_at(at, &[key], |_, health| {
+            kinds.extend(health.problems.iter().chain(&health.of_signers).map(|problem| problem.kind));
+        });
+        kinds
+    };
+    let now = Instant::now();
+    renew(&alpha, now).unwrap();
+    renew(&beta, now).unwrap();
+    node.sessions.agent_reported(&alpha, None);
+
+    node.sessions.withdrawn(&alpha, now);
+    assert_eq!(kinds_at(now), []);
+
+    node.apply(key, Action::Release { holder: alpha.clone(), epoch: Epoch(1), give_back: None }).await;
+    node.apply(key, Action::Acquire { holder: beta.clone(), expected_epoch: Epoch(1) }).await;
+    assert_eq!(kinds_at(now), []);
+
+    let late = now + node.health.settings.heartbeat_timeout();
+    renew(&beta, late).unwrap();
+    assert_eq!(kinds_at(late), [Kind::NoStandby, Kind::SignerDisconnected]);
+}
+
 #[tokio::test]
 async fn an_agent_that_stops_for_a_planned_failover_is_no_problem_until_that_ends() {
     let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));

@@ -3,7 +3,7 @@
 
 use crate::cluster::Cluster;
 use crate::service::Team;
-use crate::sessions::{KEYS_AT_ONCE, Table};
+use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
 use interlock_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,11 +16,9 @@ const SIGNERS_MAX: usize = 1_000;
 /// Returns the signers without a session. It reads all keys in small steps, because `apply` waits for each step.
 pub(super) fn disconnected(
     cluster: &Cluster,
-    sessions: &Table,
+    connected: &BTreeSet<&SignerId>,
     team: Option<&Team>,
 ) -> Vec<v1::DisconnectedSigner> {
-    let open = sessions.iter().filter(|(_, session)| session.closed_at.is_none());
-    let connected: BTreeSet<&SignerId> = open.map(|(holder, _)| &holder.signer).collect();
     let leads = cluster.raft.is_leader();
     let keys: Vec<KeyId> = match team {
         Some(team) => team.keys.iter().copied().collect(),
@@ -30,7 +28,7 @@ pub(super) fn disconnected(
     for some in keys.chunks(KEYS_AT_ONCE) {
         cluster.state.read(|applied| {
             let records = some.iter().filter_map(|key| Some((*key, applied.state.key(*key)?)));
-            records.for_each(|(key, record)| add(&mut missing, &connected, key, record, leads));
+            records.for_each(|(key, record)| add(&mut missing, connected, key, record, leads));
         });
     }
     missing.into_values().collect()

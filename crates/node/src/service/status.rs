@@ -11,7 +11,7 @@ use interlock_core::{Holder, KeyId};
 use interlock_proto::{millis, position_to_wire, problem_to_wire, v1};
 use interlock_tls::Expiry;
 use openraft::async_runtime::WatchReceiver;
-use std::time::Duration;
+use std::time::Instant;
 
 /// Returns the status, without health and automation. `leader`: the leader, if it was reachable recently.
 pub(super) fn status(
@@ -80,13 +80,15 @@ fn signers(
     is_brief: bool,
     team: Option<&Team>,
 ) -> (Vec<v1::SignerStatus>, Vec<v1::DisconnectedSigner>) {
-    let is_open = |(_, session): &(&Holder, &Session)| session.closed_at.is_none();
+    let (now, silence) = (Instant::now(), shared.settings.heartbeat_timeout());
+    let is_open = |(_, session): &(&Holder, &Session)| {
+        session.closed_at.is_none() || session.is_returning(now, silence)
+    };
     if is_brief {
         let connected = shared.sessions.read(|table| table.iter().filter(is_open).map(signer).collect());
         return (connected, Vec::new());
     }
     let table = shared.sessions.snapshot();
-    let silence = Duration::from_millis(shared.settings.heartbeat_timeout_ms);
     let with_keys = table.iter().filter(is_open).map(|(holder, session)| {
         let keys: Vec<KeyId> = session.keys.keys().copied().collect();
         v1::SignerStatus {
@@ -95,7 +97,8 @@ fn signers(
             ..signer((holder, session))
         }
     });
-    (with_keys.collect(), disconnected(shared, &table, team))
+    let connected = table.iter().filter(is_open).map(|(holder, _)| &holder.signer).collect();
+    (with_keys.collect(), disconnected(shared, &connected, team))
 }
 
 fn signer((holder, session): (&Holder, &Session)) -> v1::SignerStatus {

@@ -118,6 +118,13 @@ impl Session {
         }
     }
 
+    /// Whether this is an agent that has returned its lease, and whose next renewal is not late yet. It gets no lease,
+    /// but operators must not be told that it is gone.
+    pub(crate) fn is_returning(&self, now: Instant, timeout: Duration) -> bool {
+        let is_late = now.saturating_duration_since(self.quiet_since()) >= timeout;
+        self.takes_stop_orders && self.closed_at.is_some() && !is_late
+    }
+
     /// Whether the process is connected, or has no stream but called recently enough.
     pub(crate) fn is_there(&self, now: Instant) -> bool {
         self.closed_at.is_none() && !is_forgotten(self, now)

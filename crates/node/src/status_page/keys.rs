@@ -236,7 +236,7 @@ fn describe(facts: &KeyFacts<'_>, health: &KeyHealth) -> Value {
             Link::None => "never",
             Link::Closed(_) => "closed",
             Link::Silent(_) => "silent",
-            Link::WithoutKey | Link::Open { .. } => "now",
+            Link::Returning | Link::WithoutKey | Link::Open { .. } => "now",
         };
         json!({ "name": process.to_string(), "heard": heard })
     });

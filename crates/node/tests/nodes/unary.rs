@@ -357,3 +357,24 @@ async fn a_planned_failover_says_that_a_holder_without_a_session_was_not_drained
     assert_eq!((moved.drain(), moved.drain_ms), (v1::DrainOutcome::NotAsked, None));
     assert_eq!(beta.holder(true).await.as_deref(), Some("beta"));
 }
+
+/// An agent stays as a standby. Other callers return a lease because they end.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_release_only_an_agent_is_still_listed_as_connected() {
+    let cluster = cluster(PATIENT_MS).await;
+    let key = add_key(&cluster).await;
+    let mut epoch = 0;
+    for (name, is_agent) in [("alpha", true), ("beta", false)] {
+        let caller = Caller::new(&cluster, name, &key);
+        epoch = caller.lease(epoch).await;
+        let renewal = v1::RenewRequest { takes_stop_orders: is_agent, ..caller.renew_request(false, None) };
+        caller.send(renewal).await.unwrap();
+        caller.release(epoch).await;
+
+        let mut leader = cluster.operator(cluster.leader().await);
+        let status = leader.node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
+        let is_connected = status.signers.iter().any(|signer| signer.signer == name);
+        let is_missed = status.disconnected_signers.iter().any(|signer| signer.signer == name);
+        assert_eq!((is_connected, is_missed), (is_agent, !is_agent), "{name}");
+    }
+}
