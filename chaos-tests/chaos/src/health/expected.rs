@@ -13,6 +13,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(30);
 const TOO_SLOW: Range<Duration> = Duration::from_millis(400)..Duration::from_millis(500);
 /// On a chain with longer blocks, it loses none.
 const FAST_BLOCKS: Duration = Duration::from_secs(1);
+const SILENT: &[&str] = &["silent"];
 const DISCONNECTED: &[&str] = &["signer_disconnected"];
 /// A process stops if a write that it needs fails.
 const BAD_DISK: &[&str] = &["signer_unfit", "signer_disconnected"];
@@ -74,6 +75,23 @@ impl Expected {
         format!("{place} did not name fault {} ({}) in time: {}", fault.number, fault.what, problem.trim())
     }
 
+    /// The problems of which one may be sent instead. A signer can have thousands of Ethereum keys, so one message
+    /// about the signer names their silence.
+    pub(super) fn substitutes(&self, keys: &[JudgedKey]) -> Vec<Self> {
+        let is_meant =
+            |key: &&JudgedKey| key.kind == KeyKind::Ethereum && self.about == format!("key {}", key.name);
+        let Some(key) = keys.iter().find(is_meant).filter(|_| self.kinds == SILENT) else {
+            return Vec::new();
+        };
+
+        let of_signer = |signer: &KeySigner| Self {
+            about: format!("signer {}", signer.name),
+            kinds: &["signer_without_node"],
+            text: "no other signer is asked",
+        };
+        key.signers.iter().map(of_signer).collect()
+    }
+
     pub(super) fn accepts(&self, problem: &Shown) -> bool {
         // Metrics have no text.
         let has_text = problem.text.is_empty() || problem.text.contains(self.text);
@@ -121,7 +139,7 @@ pub(super) fn expected(fault: &Fault, what: &str, keys: &[JudgedKey]) -> Vec<Exp
         }
         Fault::Partition(Shape::IsolateSigner) => each_key(&|key| without(key, is_host, DISCONNECTED)),
         // The guard cluster sees no votes under an identity lease.
-        Fault::Halt => of_chain(&["silent"], &[KeyKind::IdentityLease]),
+        Fault::Halt => of_chain(SILENT, &[KeyKind::IdentityLease]),
         Fault::OldRequests => of_chain(&["refused"], &[KeyKind::IdentityLease, KeyKind::Ethereum]),
         _ => Vec::new(),
     };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::expected::Expected;
 use super::{Facts, Shown};
 
 /// How much later than `status` the webhook may report a problem.
@@ -59,8 +60,9 @@ pub(super) fn judge(messages: &[Message], facts: &Facts<'_>) -> Vec<String> {
             continue;
         }
         let open = open(messages.iter().filter(|message| message.at_ms <= due_ms));
+        let is_sent = |expected: &Expected| open.iter().any(|start| expected.accepts(&start.problem));
         for expected in facts.expected(fault) {
-            if !open.iter().any(|start| expected.accepts(&start.problem)) {
+            if !is_sent(&expected) && !expected.substitutes(facts.judged_keys).iter().any(is_sent) {
                 broken.push(expected.missing("the webhook", fault));
             }
         }

@@ -98,6 +98,28 @@ fn a_stalling_disk_may_be_named_for_one_minute_more() {
 }
 
 #[test]
+fn only_the_silence_of_an_ethereum_key_may_be_sent_as_a_problem_of_its_signer() {
+    let signers = vec![KeySigner { name: "alpha".into(), process: "alpha".into(), host: "alpha".into() }];
+    let of_signer = |name: &str| Shown {
+        kind: "signer_without_node".into(),
+        about: format!("signer {name}"),
+        text: "its validator client has stopped asking, and no other signer is asked".into(),
+    };
+    for (kind, fault, signer, is_accepted) in [
+        (KeyKind::Ethereum, Fault::Halt, "alpha", true),
+        (KeyKind::Ethereum, Fault::Halt, "beta", false),
+        (KeyKind::Ethereum, Fault::Kill(Target::Holder), "alpha", false),
+        (KeyKind::Whole, Fault::Halt, "alpha", false),
+    ] {
+        let keys = [JudgedKey { name: "key".into(), kind, block_time: None, signers: signers.clone() }];
+        let all = expected(&fault, "alpha", &keys);
+        let mut substitutes = all.iter().flat_map(|expected| expected.substitutes(&keys));
+        let accepts = substitutes.any(|substitute| substitute.accepts(&of_signer(signer)));
+        assert_eq!(accepts, is_accepted, "{kind:?}, {fault:?}, {signer}");
+    }
+}
+
+#[test]
 fn a_lost_signer_is_named_with_its_effect_on_each_of_its_keys() {
     let key = |name: &str, kind, signers: &[&str]| {
         let signer =
