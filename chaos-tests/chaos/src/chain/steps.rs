@@ -54,7 +54,8 @@ pub static STEPS: [Step; 16] = [
     step(
         "witness",
         witness::reads_the_chain,
-        "watch the votes of this chain with another program, and report this with the report directory",
+        "if a node refuses the subscription, raise max_subscription_clients in its config.toml; otherwise watch the \
+         votes of this chain with another program, and report this with the report directory",
     ),
     step(
         "jail",

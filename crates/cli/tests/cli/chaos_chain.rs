@@ -97,6 +97,8 @@ fn a_node_without_live_votes_fails_only_that_step() {
     let results: Vec<_> = outcome["steps"].as_array().unwrap().iter().map(|step| &step["result"]).collect();
 
     assert_eq!(results, ["works", "works", "fails", "works", "works"], "{outcome}");
-    assert!(outcome["steps"][2]["text"].as_str().unwrap().contains("max_subscription_clients"), "{outcome}");
+    let witness = &outcome["steps"][2];
+    assert!(witness["text"].as_str().unwrap().contains("refused or canceled the subscription"), "{outcome}");
+    assert!(witness["remedy"].as_str().unwrap().contains("max_subscription_clients"), "{outcome}");
     assert_eq!(output.status.code(), Some(11));
 }
