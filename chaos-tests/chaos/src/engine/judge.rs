@@ -7,7 +7,7 @@ use interlock_checker::{Class, Report};
 
 use super::run::{Observed, RunOptions};
 use super::taps::Tapped;
-use super::trail::NodeTrail;
+use super::trail::{NodeTrail, Record};
 use super::{duties, history, missed, witness};
 use crate::health;
 use crate::load::Reply;
@@ -46,6 +46,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
         faults: &outcome.faults,
         keys: &outcome.keys,
         judged_keys: &seen.world.judged_keys(),
+        grants: &grants(seen),
         is_fleet: seen.scenario.load.fleet,
         promised_ms: u64::try_from(health::promised(&seen.scenario.load).as_millis()).unwrap_or(u64::MAX),
     };
@@ -58,6 +59,15 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     violations.extend(seen.observed.of_fleet.iter().cloned());
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;
+}
+
+/// Each grant of a lease, once for each node that applied it.
+fn grants(seen: &Seen<'_>) -> Vec<health::Grant> {
+    let grant = |record: &Record| {
+        let at_ms = seen.world.ms_of_unix(record.applied_at_ms?);
+        Some(health::Grant { signer: record.granted_to.clone()?, at_ms })
+    };
+    seen.trails.iter().flat_map(|trail| &trail.records).filter_map(grant).collect()
 }
 
 fn violation(promise: Promise, key: Option<&str>, text: String) -> Violation {

@@ -1,7 +1,7 @@
 //! The audit trails of all nodes, converted to the checker's types.
 
 use interlock_checker::{Applied, Digest, Item, Trail};
-use interlock_core::LogPosition;
+use interlock_core::{LogPosition, Verdict};
 use interlock_node::{ChainCheck, open_audit};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -19,6 +19,8 @@ pub struct Record {
     pub applied: Applied,
     /// When the node applied it, by the wall clock. After a restart, this may be a later time.
     pub applied_at_ms: Option<u64>,
+    /// The signer that got a lease, also of a key that the checker does not judge.
+    pub granted_to: Option<String>,
 }
 
 #[derive(Debug)]
@@ -112,7 +114,11 @@ fn read(node: u64, data: &Path, unchecked: &[String]) -> Result<NodeTrail, Chaos
                 crate::trail::applied(node, record.at, &record.chain, &record.command, &record.verdict)
                     .map_err(|error| failed(error.to_string()))?
             };
-            records.push(Record { applied, applied_at_ms: record.applied_at_ms });
+            let granted_to = match &record.verdict {
+                Verdict::Granted(grant) => Some(grant.holder.signer.to_string()),
+                _ => None,
+            };
+            records.push(Record { applied, applied_at_ms: record.applied_at_ms, granted_to });
         }
         if page.end {
             break;

@@ -75,7 +75,7 @@ mod tests {
         let what = crate::trail::item(&command, &Verdict::Changed { version: 2 }).unwrap();
         let key = Some("id-1".to_owned());
         let applied = Applied { node: 1, log_index: 9, item: 0, chain: Digest([0; 32]), key, what };
-        let records = vec![Record { applied, applied_at_ms: None }];
+        let records = vec![Record { applied, applied_at_ms: None, granted_to: None }];
         let trail = NodeTrail { node: 1, records, extent: None, problems: Vec::new() };
         let names = [("val-1", "id-1"), ("val-2", "id-2"), ("val-3", "id-3")];
         let found = judge(&names, &["val-2".to_owned()], &[trail]);

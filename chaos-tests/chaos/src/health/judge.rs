@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::expected::{Expected, JudgedKey, expected, slow_in_fleet};
+use super::expected::{Expected, JudgedKey, KeyKind, expected, slow_in_fleet};
 use super::messages::{self, Message};
 use super::{Look, PLACES, Shown, pages};
 use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
@@ -11,6 +11,14 @@ use crate::schedule::Scheduled;
 
 /// A disk that stalls is still named for this long. It may only be between two stalls.
 const STALL_SHOWN_MS: u64 = 60_000;
+/// The former holder of an identity lease is a standby only after its next check. That takes less than this.
+const HANDOVER_MS: u64 = 2_000;
+
+/// A signer got a lease.
+pub(crate) struct Grant {
+    pub(crate) signer: String,
+    pub(crate) at_ms: u64,
+}
 
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
@@ -22,6 +30,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) keys: &'a [KeyOutcome],
     pub(crate) judged_keys: &'a [JudgedKey],
+    pub(crate) grants: &'a [Grant],
     pub(crate) promised_ms: u64,
     pub(crate) is_fleet: bool,
 }
@@ -61,9 +70,9 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
     for text in facts.incidents.iter().flat_map(|sent| pages::judge(sent, facts)) {
         add(None, text);
     }
-    if let Some(look) = facts.looks.iter().find(|look| facts.is_quiet(look.at_ms) && !look.is_well()) {
-        let text = look.problems().next().map_or_else(|| "no answer".to_owned(), Shown::line);
-        add(None, format!("there was no fault at {} ms, but not all was well: {text}", look.at_ms));
+    let mut quiet_looks = facts.looks.iter().filter(|look| facts.is_quiet(look.at_ms));
+    if let Some((at_ms, text)) = quiet_looks.find_map(|look| Some((look.at_ms, facts.unexplained(look)?))) {
+        add(None, format!("there was no fault at {at_ms} ms, but not all was well: {text}"));
     }
     let record = |(fault, from_ms, to_ms): (&FaultRecord, u64, u64)| {
         let expected = facts.expected(fault);
@@ -112,6 +121,31 @@ impl Facts<'_> {
 
     pub(super) fn is_quiet(&self, at_ms: u64) -> bool {
         at_ms >= self.promised_ms && self.recent(at_ms).next().is_none()
+    }
+
+    /// What is wrong with a look at a time without a fault.
+    fn unexplained(&self, look: &Look) -> Option<String> {
+        if let Some(problem) = look.problems().find(|problem| !self.is_handover(problem, look.at_ms)) {
+            return Some(problem.line());
+        }
+        look.shown.contains(&None).then(|| "no answer".to_owned())
+    }
+
+    /// Whether an identity lease has just returned to its primary, and the problem says that the other host is not
+    /// ready yet. Such a return comes long after the fault.
+    fn is_handover(&self, problem: &Shown, at_ms: u64) -> bool {
+        let mut keys = self.judged_keys.iter().filter(|key| key.kind == KeyKind::IdentityLease);
+        keys.any(|key| {
+            let [primary, standby] = &key.signers[..] else { return false };
+            let is_return =
+                |grant: &Grant| grant.signer == primary.name && grant.at_ms.abs_diff(at_ms) < HANDOVER_MS;
+            let about = match problem.kind.as_str() {
+                "no_standby" => format!("key {}", key.name),
+                "signer_unfit" => format!("signer {}", standby.name),
+                _ => return false,
+            };
+            problem.about == about && self.grants.iter().any(is_return)
+        })
     }
 
     /// Whether all that happened shortly before was the planned work of an operator.

@@ -10,7 +10,7 @@ mod tests;
 mod watch;
 
 pub(crate) use expected::{JudgedKey, KeyKind, KeySigner};
-pub(crate) use judge::{Facts, judge, promised};
+pub(crate) use judge::{Facts, Grant, judge, promised};
 pub(crate) use messages::Message;
 pub(crate) use receiver::Receiver;
 pub(crate) use watch::{wait_for_ends, wait_for_incidents, wait_until_well, watch};

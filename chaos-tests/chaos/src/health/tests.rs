@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::expected::{expected, slow_in_fleet};
-use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Message, Shown, judge};
+use super::{Facts, Grant, JudgedKey, KeyKind, KeySigner, Look, Message, Shown, judge};
 use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
 use crate::scenario::{Fault, Stalls, Target};
 use crate::schedule::Scheduled;
@@ -55,6 +55,7 @@ fn run_with(
         faults: &[happened],
         keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
         judged_keys: &[],
+        grants: &[],
         promised_ms: 30_000,
         is_fleet: false,
     };
@@ -84,6 +85,39 @@ fn each_broken_promise_is_a_violation() {
     ] {
         let (_, violations) = run(about, &seconds, places, gaps, [None; 2]);
         assert!(violations.len() == 1 && violations[0].starts_with(expected), "{expected}: {violations:?}");
+    }
+}
+
+#[test]
+fn only_a_return_to_the_primary_explains_that_the_other_agent_is_not_ready() {
+    let signer = |name: &str| KeySigner { name: name.into(), process: name.into(), host: name.into() };
+    let signers = vec![signer("primary"), signer("standby")];
+    let keys = [JudgedKey { name: "key".into(), kind: KeyKind::IdentityLease, block_time: None, signers }];
+    for (kind, about, granted_to, granted_ms, is_explained) in [
+        ("no_standby", "key key", "primary", 99_000, true),
+        ("signer_unfit", "signer standby", "primary", 99_000, true),
+        ("no_standby", "key key", "primary", 98_000, false),
+        ("no_standby", "key key", "standby", 99_000, false),
+        ("no_standby", "key other", "primary", 99_000, false),
+        ("signer_unfit", "signer primary", "primary", 99_000, false),
+        ("signer_disconnected", "signer standby", "primary", 99_000, false),
+    ] {
+        let problem = Shown { kind: kind.into(), about: about.into(), text: String::new() };
+        let facts = Facts {
+            looks: &[Look { at_ms: 100_000, shown: [(); 3].map(|()| Some(vec![problem.clone()])) }],
+            messages: None,
+            incidents: None,
+            planned: &[],
+            faults: &[],
+            keys: &[],
+            judged_keys: &keys,
+            grants: &[Grant { signer: granted_to.into(), at_ms: granted_ms }],
+            promised_ms: 30_000,
+            is_fleet: true,
+        };
+        let mut violations = Vec::new();
+        judge(&facts, &mut violations);
+        assert_eq!(violations.is_empty(), is_explained, "{problem:?}, {granted_to} at {granted_ms} ms");
     }
 }
 
