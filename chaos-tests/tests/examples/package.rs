@@ -1,4 +1,4 @@
-//! The Debian package has the definitions of the API, and each page that a message or a packed file names.
+//! The Debian package has the definitions of the API, and each page that a message or a packed file names or links to.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,6 +29,15 @@ fn named_pages(files: impl Iterator<Item = PathBuf>) -> BTreeSet<String> {
         pages.extend(named.filter(|page| workspace().join("docs").join(page).is_file()).map(str::to_owned));
     }
     pages
+}
+
+/// The links of a page that lead to no file.
+fn dead_links(page: &Path) -> Vec<String> {
+    let text = fs::read_to_string(page).unwrap();
+    let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+    let paths = targets.filter(|target| !target.is_empty() && !target.contains("://"));
+    let dead = paths.filter(|path| !page.with_file_name(path).exists());
+    dead.map(|path| format!("{}: {path}", page.display())).collect()
 }
 
 #[test]
@@ -62,4 +71,8 @@ fn the_package_has_the_api_and_each_page_that_a_message_names() {
     let missing: Vec<String> =
         pages.into_iter().chain(api).filter(|file| !packed.join(file).is_file()).collect();
     assert!(missing.is_empty(), "not in the package: {missing:?}");
+
+    let pages = files_below(&packed).into_iter().filter(|file| file.extension() == Some("md".as_ref()));
+    let dead: Vec<String> = pages.flat_map(|page| dead_links(&page)).collect();
+    assert!(dead.is_empty(), "links that lead out of the package: {dead:#?}");
 }
