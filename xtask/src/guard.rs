@@ -80,22 +80,26 @@ impl Timing {
 
 impl Guard {
     pub(crate) fn start(interlock: &Path, directory: &Path, timing: Timing) -> Outcome<Self> {
-        Self::start_with(interlock, directory, timing, "")
+        Self::start_with(interlock, directory, timing, "", &[])
     }
 
-    /// `settings` is further TOML for each node.
+    /// `settings` is further TOML for each node, and `environment` has further variables.
     pub(crate) fn start_with(
         interlock: &Path,
         directory: &Path,
         timing: Timing,
         settings: &str,
+        environment: &[(&str, &str)],
     ) -> Outcome<Self> {
         let files = ClusterFiles::create(interlock, directory)?;
         let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
         let (cluster_id, configs) =
             files.found(&members, |_| timing.section(PATIENT_NODE).to_owned() + settings)?;
         files.write_operator("tester", &members)?;
-        let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
+        let nodes = (1..).zip(configs).map(|(id, config)| {
+            let spec = files.node_spec(id, &config);
+            environment.iter().fold(spec, |spec, (name, value)| spec.environment(name, value)).start()
+        });
         let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, cluster_id, members, timing };
         guard.insist("cluster raise-rules --newest")?;
         Ok(guard)

@@ -19,6 +19,7 @@ use crate::{Outcome, workspace_root};
 const VOTES_PER_DAY: u64 = 52 * 86_400;
 /// Fast callers share log entries. With this setting, there are still as many snapshots as in a fleet.
 const SETTINGS: &str = "\n[storage]\nsnapshot_every_entries = 1000\n";
+const UNIT: &str = include_str!("../../../deploy/systemd/interlock-node.service");
 /// The life of a signer.
 const ROUND: Duration = Duration::from_secs(1);
 /// The run has this many parts. The last one is compared with the one in the middle.
@@ -40,13 +41,23 @@ pub(super) fn run(options: &Options) -> Outcome<()> {
         None => program::build("interlock", Profile::Release)?,
     };
     let directory = workspace_root().join(format!("target/bench/memory-{}", std::process::id()));
-    let guard = Guard::start_with(&interlock, &directory, Timing::Patient, SETTINGS)?;
+    let guard =
+        Guard::start_with(&interlock, &directory, Timing::Patient, SETTINGS, &environment_of_unit()?)?;
     let medians = measure(&guard, VOTES_PER_DAY * options.hours / 24)?;
     drop(guard);
     std::fs::remove_dir_all(directory)?;
 
     let (middle, last) = (medians[medians.len() / 2], medians[medians.len() - 1]);
     require(last <= middle + middle / 10, format!("the memory grows: {middle} KiB, and later {last} KiB"))
+}
+
+/// The settings of the allocator. Without them, glibc keeps much of the memory that a node has freed.
+fn environment_of_unit() -> Outcome<Vec<(&'static str, &'static str)>> {
+    let lines = UNIT.lines().filter_map(|line| line.strip_prefix("Environment="));
+    let variables: Vec<_> =
+        lines.flat_map(str::split_whitespace).filter_map(|pair| pair.split_once('=')).collect();
+    require(!variables.is_empty(), "interlock-node.service sets no variable")?;
+    Ok(variables)
 }
 
 /// Returns the median memory of the largest guard node in each part.

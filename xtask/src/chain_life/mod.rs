@@ -99,8 +99,13 @@ impl Life {
     fn start(interlock: &Path, program: PathBuf, directory: &Path, setup: Setup<'_>) -> Outcome<Self> {
         let genesis = Genesis::create(&program, &directory.join("genesis"), 4)?;
         adjust_genesis(&genesis)?;
-        let guard =
-            Guard::start_with(interlock, &directory.join("guard"), Timing::Patient, setup.node_settings)?;
+        let guard = Guard::start_with(
+            interlock,
+            &directory.join("guard"),
+            Timing::Patient,
+            setup.node_settings,
+            &[],
+        )?;
         let settings =
             Settings { timeout_commit: Duration::from_secs(1), signed_blocks_window: setup.window };
         let chain = StakeChain::start(&genesis, &directory.join("nodes"), settings)?;
