@@ -1,5 +1,7 @@
 //! `cargo xtask bench memory`: whether the memory of guard nodes levels off. They never restart, and get the votes of
 //! many days of a fleet as fast as they take them. Meanwhile, signers restart and operators look.
+//!
+//! It needs an idle machine. Faster nodes use more memory, so a change of speed can look like growth.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
