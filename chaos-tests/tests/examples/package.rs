@@ -68,8 +68,9 @@ fn the_package_has_the_api_and_each_page_that_a_message_names() {
     let api = api.iter().filter(|file| file.extension().is_some_and(|extension| extension == "proto"));
     let api = api.map(|file| file.strip_prefix(workspace()).unwrap().display().to_string());
     let packed = tree.join("usr/share/doc/interlock");
+    let monitoring = ["deploy/prometheus/alerts.yml", "deploy/grafana/interlock.json"].map(str::to_owned);
     let missing: Vec<String> =
-        pages.into_iter().chain(api).filter(|file| !packed.join(file).is_file()).collect();
+        pages.into_iter().chain(api).chain(monitoring).filter(|file| !packed.join(file).is_file()).collect();
     assert!(missing.is_empty(), "not in the package: {missing:?}");
 
     let pages = files_below(&packed).into_iter().filter(|file| file.extension() == Some("md".as_ref()));
