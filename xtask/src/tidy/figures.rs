@@ -15,7 +15,7 @@ struct Figure {
     column: usize,
 }
 
-const FIGURES: [Figure; 11] = [
+const FIGURES: [Figure; 12] = [
     Figure { words: "{s} s after a signer is killed", row: "`signer_killed`", column: 1 },
     Figure { words: "{s} s after it is cut off", row: "`signer_cut_off`", column: 1 },
     Figure { words: "continues after {s} s", row: "`leader_and_signer_killed`", column: 1 },
@@ -26,7 +26,8 @@ const FIGURES: [Figure; 11] = [
     Figure { words: "with Horcrux {n} ms", row: "The same, 20 chains", column: 3 },
     Figure { words: "signer costs {n} s", row: "No signature after", column: 2 },
     Figure { words: "with Horcrux {n} s", row: "No signature after", column: 3 },
-    Figure { words: "a fault cost a key at most {n} blocks", row: "Most blocks that one fault", column: 1 },
+    Figure { words: "at most {n} block when a process was killed", row: "A signer, an agent", column: 2 },
+    Figure { words: "{n} when a site lost power", row: "A site loses power", column: 2 },
 ];
 
 pub(super) fn check(files: &[SourceFile]) -> Vec<Problem> {
