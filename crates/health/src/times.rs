@@ -28,6 +28,7 @@ pub const REST: Duration = Duration::from_mins(10);
 /// The same while the present place loses blocks, and the pause after a move that failed.
 pub const SHORT_REST: Duration = Duration::from_secs(5);
 /// A primary must be ready for this long before its lease returns. A process in a crash loop does not last that long.
+/// Any signer that lost a lease waits as long for it, unless the new holder fails or loses blocks.
 pub const PROBATION: Duration = Duration::from_mins(1);
 /// In the last [`PROBATION`] of its wait, a primary takes a trial this often. It has no votes that could show a stall.
 pub const PRIMARY_TRIAL_PAUSE: Duration = Duration::from_millis(1_300);

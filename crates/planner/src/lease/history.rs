@@ -1,11 +1,12 @@
 //! Who lost the lease of a key, when and why. Every node derives this from the log, so it outlasts an election.
 //!
-//! Two waits follow from it. The *backoff* belongs to the key, and delays each automatic move. The *rest* belongs to a
-//! signer, and keeps the lease from returning while the holder works.
+//! Three waits follow from it. The *backoff* belongs to the key, and delays each automatic move. The *rest* belongs to
+//! a signer whose votes were late or missing, and keeps the lease from returning while the holder works. The shorter
+//! *probation* follows any loss, and keeps the lease from returning while the holder loses no blocks.
 
 use super::Cause;
 use crate::Failover;
-use crate::times::{DOUBLINGS_MAX, REMEMBERED, doubled};
+use crate::times::{DOUBLINGS_MAX, PROBATION, REMEMBERED, doubled};
 use interlock_core::SignerId;
 use std::time::{Duration, Instant};
 
@@ -75,11 +76,21 @@ impl History {
 
     /// When a signer has rested. `None`: it never lost the lease for its votes.
     ///
-    /// Failures need no rest, because the session shows when they are over. An idle signer has no votes to show that.
+    /// An idle signer has no votes that could show a repair. A failure shows in its session, and needs only a probation.
     pub(super) fn rest_ends(&self, signer: &SignerId, rest: Duration) -> Option<Instant> {
         let (earlier, newest) =
             self.losses_of(signer).filter(|loss| loss.cause.is_about_votes()).enumerate().last()?;
         Some(newest.at + doubled(rest, earlier + 1))
+    }
+
+    /// A signer that fails again and again looks well in between. So each loss doubles this time.
+    pub(super) fn probation_of(&self, signer: &SignerId) -> Duration {
+        doubled(PROBATION, self.losses_of(signer).count())
+    }
+
+    /// Counted from its newest loss. `None`: it never lost the lease.
+    pub(super) fn probation_ends(&self, signer: &SignerId) -> Option<Instant> {
+        Some(self.losses_of(signer).last()?.at + self.probation_of(signer))
     }
 
     /// The first failover never waits. The wait doubles with each further one, and has a lower limit if it is urgent.

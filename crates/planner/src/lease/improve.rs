@@ -90,9 +90,11 @@ fn for_speed(facts: &Facts<'_>, memory: &Memory, trial: &Trial, standby: &Signer
         None
     };
 
+    let (history, to) = (&memory.history, &standby.process.signer);
     let rest_ends = match facts.settings.backoff_ms {
         0 => None,
-        _ => memory.history.rest_ends(&standby.process.signer, if is_urgent { SHORT_REST } else { REST }),
+        _ if is_urgent => history.rest_ends(to, SHORT_REST),
+        _ => history.rest_ends(to, REST).max(history.probation_ends(to)),
     };
     let evidence = if is_always_slow { Evidence::Slow(part) } else { Evidence::Stalls(part) };
     let step = Move { drain, ..gentle_move(facts, trial, standby, Cause::Slow, Some(evidence)) };
@@ -137,7 +139,7 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
     };
 
     // The primary must have been well for a while, and longer after each relapse.
-    let probation_ends = well_since + doubled(PROBATION, memory.history.losses_of(primary).count());
+    let probation_ends = well_since + memory.history.probation_of(primary);
     let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
     if facts.has_identity_lease() {
         return return_to_agent(facts, memory, process.id, until);

@@ -137,6 +137,38 @@ fn a_lease_does_not_return_to_a_primary_that_would_lose_votes() {
     }
 }
 
+/// Such a signer looks well between its failures, and each return risks a block.
+#[test]
+fn a_lease_that_loses_no_votes_returns_to_a_failed_signer_later_each_time() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &[6_000, 12_000]);
+        world.command("gamma dies");
+        if random.one_in(2) {
+            world.command("primary alpha");
+        }
+
+        for wait_ms in [60_000, 120_000, 240_000] {
+            let failed_ms = world.now_ms;
+            let failure = pick(&mut random, &["dies", "is cut off", "is not healthy", "has a hung node"]);
+            world.command(&format!("alpha {failure}"));
+            world.command("run 2 blocks");
+            assert_eq!(world.holder(), "beta", "{}", world.transcript);
+
+            let lost_before = world.lost;
+            world.command("alpha is repaired");
+            world.command("beta has a lagging node");
+            while world.holder() == "beta" {
+                assert!(world.now_ms < failed_ms + wait_ms + 60_000, "{}", world.transcript);
+                world.command("run 1 blocks");
+            }
+            assert!(world.now_ms > failed_ms + wait_ms && world.lost == lost_before, "{}", world.transcript);
+
+            world.command("beta is repaired");
+            world.command("run 3 blocks");
+        }
+    }
+}
+
 #[test]
 fn an_earlier_fault_does_not_keep_a_repaired_standby_from_helping() {
     for seed in seeds() {

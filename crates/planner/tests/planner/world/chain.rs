@@ -26,6 +26,8 @@ pub(super) enum Fault {
     StallingDisk,
     BadPeers,
     LateNode,
+    /// Late enough for the node of a standby to wait, but no vote is lost.
+    LaggingNode,
     HungNode,
     EarlyPrecommits,
 }
@@ -36,7 +38,7 @@ pub(super) struct Place {
     pub(super) fault: Option<Fault>,
     pub(super) health: KeyHealth,
     pub(super) is_signing: bool,
-    report: KeyReport,
+    pub(super) report: KeyReport,
     /// The open request, and its start.
     open: Option<(Position, u64)>,
     /// The requests of the newest height that wait for it.
@@ -119,6 +121,7 @@ impl World {
             match self.places[index].fault {
                 Some(Fault::HungNode) => continue,
                 Some(Fault::LateNode) => lag_ms += self.allowed_ms() * 5 / 2,
+                Some(Fault::LaggingNode) => lag_ms = self.allowed_ms() * 6 / 5,
                 Some(Fault::EarlyPrecommits) if self.random.one_in(2) => precommit_ms = 0,
                 _ => {}
             }

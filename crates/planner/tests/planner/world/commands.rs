@@ -67,8 +67,10 @@ impl World {
                 *place = Place::new(place.id.clone(), now);
                 place.fault = fault;
             }
+            "is not healthy" => place.report.fit = false,
             "is repaired" => {
                 place.fault = None;
+                place.report.fit = true;
                 self.in_maintenance.retain(|signer| *signer != place.id.signer);
                 if place.life != Life::Up {
                     self.strike(index, "restarts");
@@ -78,6 +80,7 @@ impl World {
             "has a stalling disk" => place.fault = Some(Fault::StallingDisk),
             "has bad peers" => place.fault = Some(Fault::BadPeers),
             "has a late node" => place.fault = Some(Fault::LateNode),
+            "has a lagging node" => place.fault = Some(Fault::LaggingNode),
             "has a hung node" => place.fault = Some(Fault::HungNode),
             "precommits early" => place.fault = Some(Fault::EarlyPrecommits),
             _ => panic!("unknown event: {event}"),
