@@ -4,11 +4,12 @@
 //! So programs that record a history use this translation. If something cannot be translated, that is an error, never
 //! an item that says less.
 
-use interlock_checker::{Applied, Digest, Item, Mark, Position, Step};
+use interlock_checker::{Applied, Digest, Item, Mark, Position, Step, Trail};
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{
     Action, Approval, AuditChain, Claim, Command, Holder, KeyId, LogPosition, Verdict, Watermark, cometbft,
 };
+use interlock_node::ChainReport;
 
 /// A key of a protocol whose messages the checker cannot read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,6 +17,19 @@ use interlock_core::{
 pub struct UnsupportedProtocol {
     /// What could not be translated.
     pub what: String,
+}
+
+/// Which log entries the trail of a node has in full. `None`: it is empty.
+///
+/// A gap begins with the last entry before it. A power cut can remove the last items of that entry, and a snapshot then
+/// replaces the replay that would write them again.
+pub fn extent(node: u64, report: &ChainReport) -> Option<Trail> {
+    Some(Trail {
+        node,
+        first_log_index: report.first?.log_index,
+        last_log_index: report.last?.log_index,
+        gaps: report.gaps.iter().map(|gap| [gap.after.log_index, gap.before.log_index - 1]).collect(),
+    })
 }
 
 /// Translates one applied item of a node to an item of a history.

@@ -15,6 +15,7 @@ use interlock_core::{
     Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Holder, Incarnation, Intent, KeyId,
     KeyName, LogPosition, NodeName, Policy, PublicKey, Reason, SignerId, State, Verdict, Watermark,
 };
+use interlock_node::{AuditRecord, ChainCheck, StoredRecord};
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 const CHAIN: &str = "chain-1";
@@ -323,4 +324,48 @@ fn a_verdict_that_is_turned_round_is_found() {
         }
     }
     assert!(turned > 200, "{turned}");
+}
+
+#[test]
+fn a_gap_may_begin_at_any_item_and_excuses_no_earlier_entry() {
+    let mut world = World::new(false);
+    let mut records = Vec::new();
+    for log_index in 3..8 {
+        for item in 0..3 {
+            let action = Action::RaiseRules { expected_rules: 1, rules: 2 };
+            let command = Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action };
+            let (at, before) = (LogPosition { log_index, item }, Some(world.state.audit_chain()));
+            let verdict = world.state.apply(at, &command);
+            let chain = world.state.audit_chain();
+            let record = AuditRecord { at, command, verdict, chain, applied_at_ms: None };
+            world.push("node 1", applied_by(1, &record));
+            records.push(StoredRecord { record, before });
+        }
+        world.log_index = log_index;
+    }
+    let of_first_node = world.finish();
+
+    // The second node has `kept` items, and then the last entry.
+    for kept in 4..12 {
+        let mut history = of_first_node.clone();
+        let end = history.lines.pop().unwrap();
+        let second_item = history.lines.len() + 1;
+        let mut check = ChainCheck::default();
+        for stored in records[..kept].iter().chain(&records[12..]) {
+            check.add(stored);
+            history.push(end.at_ns, "node 2", applied_by(2, &stored.record));
+        }
+        let trail = interlock_chaos::trail::extent(2, &check.finish()).unwrap();
+        history.push(end.at_ns, "node 2", Event::Trail(trail));
+        history.lines.push(end);
+        assert!(history.check().is_good(), "{kept} items:\n{}", history.check());
+
+        history.lines.remove(second_item);
+        assert!(history.check().to_string().contains("node 2 lacks 3.1"), "{kept} items");
+    }
+}
+
+fn applied_by(node: u64, record: &AuditRecord) -> Event {
+    let AuditRecord { at, chain, command, verdict, .. } = record;
+    Event::Applied(interlock_chaos::trail::applied(node, *at, chain, command, verdict).unwrap())
 }

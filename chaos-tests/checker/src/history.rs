@@ -259,7 +259,7 @@ pub struct Trail {
     pub first_log_index: u64,
     /// Log index of the last entry that the node has applied, even if it has no items.
     pub last_log_index: u64,
-    /// First and last log index of missing entries, which came inside a snapshot.
+    /// First and last log index of entries that came inside a snapshot. Their items may be missing.
     pub gaps: Vec<[u64; 2]>,
 }
 

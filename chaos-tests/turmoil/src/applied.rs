@@ -1,6 +1,6 @@
 //! What the nodes applied, read from their disks and said in the checker's words.
 
-use interlock_checker::{Event, History, Trail};
+use interlock_checker::{Event, History};
 use interlock_core::LogPosition;
 use interlock_disk::SimDisk;
 use interlock_store::{AuditReader, ChainCheck};
@@ -47,9 +47,8 @@ pub(crate) fn add_trail(history: &mut History, node: u64, disk: &SimDisk, data: 
     if !report.holds() {
         return Err(format!("the audit chain does not hold: {:?}", report.breaks));
     }
-    let (Some(first), Some(last)) = (report.first, report.last) else { return Ok(()) };
-    let gaps = report.gaps.iter().map(|gap| [gap.after.log_index + 1, gap.before.log_index - 1]).collect();
-    let (first_log_index, last_log_index) = (first.log_index, last.log_index);
-    history.push(0, source, Event::Trail(Trail { node, first_log_index, last_log_index, gaps }));
+    if let Some(trail) = interlock_chaos::trail::extent(node, &report) {
+        history.push(0, source, Event::Trail(trail));
+    }
     Ok(())
 }

@@ -129,11 +129,5 @@ fn read(node: u64, data: &Path, unchecked: &[String]) -> Result<NodeTrail, Chaos
     problems.extend(report.breaks.iter().map(|broken| {
         format!("at {} the chain is {}, but {} follows", broken.at, broken.found, broken.expected)
     }));
-    let extent = report.first.zip(report.last).map(|(first, last)| Trail {
-        node,
-        first_log_index: first.log_index,
-        last_log_index: last.log_index,
-        gaps: report.gaps.iter().map(|gap| [gap.after.log_index + 1, gap.before.log_index - 1]).collect(),
-    });
-    Ok(NodeTrail { node, records, extent, problems })
+    Ok(NodeTrail { node, records, extent: crate::trail::extent(node, &report), problems })
 }
