@@ -80,7 +80,7 @@ impl NodeLead {
         };
         let (Some(of_standby), Some(of_holder)) = (standby.asked, holder.asked) else { return Self::Unknown };
 
-        // A trial can fall between the requests of the two nodes. Then the height before counts too.
+        // A trial can fall between the requests of the two nodes, in either order. Then the height before counts too.
         if of_holder.height.checked_sub(of_standby.height) == Some(1)
             && let Some(interval) = holder.rhythm.newest()
         {
@@ -92,7 +92,10 @@ impl NodeLead {
             None => Self::Unknown,
             Some(0) if standby_at <= holder_at => Self::Ahead(holder_at - standby_at),
             Some(0) => Self::Behind(standby_at - holder_at),
-            Some(1) => Self::Ahead(now - standby_at),
+            Some(1) => {
+                let lead_before = holder_at + standby.rhythm.newest().unwrap_or_default() - standby_at;
+                Self::Ahead(lead_before.max(now - standby_at))
+            }
             Some(_) => Self::Ahead(ANSWER_MAX),
         }
     }

@@ -254,11 +254,13 @@ fn the_lag_of_a_validator_node_is_the_same_at_each_moment_of_a_block() {
 
     for lag_ms in [20, 450, 900] {
         for now_ms in 5_000..6_000 {
-            let lead = NodeLead::of(&health(lag_ms, now_ms), &health(0, now_ms), start + ms(now_ms));
-            assert_eq!(lead, NodeLead::Behind(ms(lag_ms)), "at {now_ms} ms");
+            let (early, late, now) = (health(0, now_ms), health(lag_ms, now_ms), start + ms(now_ms));
+            assert_eq!(NodeLead::of(&late, &early, now), NodeLead::Behind(ms(lag_ms)), "at {now_ms} ms");
+            assert_eq!(NodeLead::of(&early, &late, now), NodeLead::Ahead(ms(lag_ms)), "at {now_ms} ms");
         }
     }
 
-    let has_hung = health(20, 4_500);
-    assert_eq!(NodeLead::of(&has_hung, &health(0, 5_700), start + ms(5_700)), NodeLead::Behind(ms(700)));
+    let (has_hung, runs, now) = (health(20, 4_500), health(0, 5_700), start + ms(5_700));
+    assert_eq!(NodeLead::of(&has_hung, &runs, now), NodeLead::Behind(ms(700)));
+    assert_eq!(NodeLead::of(&runs, &has_hung, now), NodeLead::Ahead(ms(700)));
 }
