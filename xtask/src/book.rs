@@ -107,4 +107,13 @@ mod tests {
         }
         assert!(files.contains("docs/errors/IL-0046.md"));
     }
+
+    /// Only files are copied into the book.
+    #[test]
+    fn no_link_leads_to_a_folder() {
+        let root = workspace_root();
+        let Contents { files, .. } = contents(&root).unwrap();
+        let folders: Vec<_> = files.iter().filter(|file| root.join(file).is_dir()).collect();
+        assert!(folders.is_empty(), "link to a file in each of {folders:?}");
+    }
 }
