@@ -76,7 +76,7 @@ impl History {
 
     /// When a signer has rested. `None`: it never lost the lease for its votes.
     ///
-    /// An idle signer has no votes that could show a repair. A failure shows in its session, and needs only a probation.
+    /// An idle signer has no votes that could show a repair. A failure shows in its session: it needs a probation.
     pub(super) fn rest_ends(&self, signer: &SignerId, rest: Duration) -> Option<Instant> {
         let (earlier, newest) =
             self.losses_of(signer).filter(|loss| loss.cause.is_about_votes()).enumerate().last()?;

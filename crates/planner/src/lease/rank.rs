@@ -23,8 +23,8 @@ pub enum Flaw {
     Failed(Cause),
     #[display("is slow: {_0}")]
     Slow(SlowPart),
-    #[display("lost votes lately: {_0}")]
-    LostVotes(Cause),
+    #[display("had late or missing votes: {_0}")]
+    PoorVotes(Cause),
     #[display("would lose blocks: {_0}")]
     TooSlow(SlowPart),
 }
@@ -35,7 +35,7 @@ impl Standby<'_> {
             None => 0,
             Some(Flaw::Failed(_)) => 1,
             Some(Flaw::Slow(_)) => 2,
-            Some(Flaw::LostVotes(_)) => 3,
+            Some(Flaw::PoorVotes(_)) => 3,
             Some(Flaw::TooSlow(_)) => 4,
         }
     }
@@ -100,7 +100,7 @@ fn flaw(facts: &Facts<'_>, memory: &Memory, signer: &SignerId) -> Option<Flaw> {
     if history.rest_ends(signer, REST) > Some(facts.now)
         && let Some(loss) = history.losses_of(signer).filter(|loss| loss.cause.is_about_votes()).last()
     {
-        return Some(Flaw::LostVotes(loss.cause));
+        return Some(Flaw::PoorVotes(loss.cause));
     }
 
     if let Some(part) = finding {
