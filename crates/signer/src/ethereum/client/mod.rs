@@ -24,8 +24,21 @@ const REPEAT_MIN: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Work {
     Block,
+    /// Since Gloas, a block has no transactions and earns no fees unless its envelope is signed too.
+    Payload,
     Attestation,
     Other,
+}
+
+impl Work {
+    fn of_type(name: &str) -> Self {
+        match name.to_ascii_uppercase() {
+            name if name.contains("ENVELOPE") => Self::Payload,
+            name if name.starts_with("BLOCK") => Self::Block,
+            name if name.starts_with("ATTESTATION") => Self::Attestation,
+            _ => Self::Other,
+        }
+    }
 }
 
 /// The parts of a request that this module needs.
@@ -75,6 +88,9 @@ impl ClientWatch {
                     self.pace.lock().add_attestation(slot, Instant::now());
                 }
             }
+            Ok(SignRequest::Unslashable(message)) if Work::of_type(message.type_name()) == Work::Payload => {
+                self.unreadable.lock().remove(&Work::Payload);
+            }
             Ok(SignRequest::Unslashable(message)) => {
                 if let Some(slot) = (message.type_name() == "AGGREGATION_SLOT").then(slot).flatten() {
                     self.pace.lock().add_selection_proof(slot);
@@ -87,20 +103,18 @@ impl ClientWatch {
     /// A body without a type does not come from a validator client.
     fn add_unreadable(&self, body: &[u8], error: &RequestError) {
         let Ok(Outline { type_name, .. }) = serde_json::from_slice(body) else { return };
-        let work = match type_name.to_ascii_uppercase() {
-            name if name.starts_with("BLOCK") => Work::Block,
-            name if name.starts_with("ATTESTATION") => Work::Attestation,
-            _ => Work::Other,
-        };
         let now = Instant::now();
         let first = || (one_line(&format!("{type_name:.40}: {error}")), now);
-        self.unreadable.lock().entry(work).or_insert_with(first).1 = now;
+        self.unreadable.lock().entry(Work::of_type(&type_name)).or_insert_with(first).1 = now;
     }
 
-    /// The next block can be weeks away. So only a block that can be read shows the end of that problem.
+    /// The next block can be weeks away. So only a block that can be read shows the end of that problem, and the same
+    /// holds for its payload.
     fn unreadable(&self, now: Instant) -> Option<Unreadable> {
         let mut unreadable = self.unreadable.lock();
-        unreadable.retain(|work, (_, at)| *work == Work::Block || now.duration_since(*at) < self.repeat_time);
+        unreadable.retain(|work, (_, at)| {
+            matches!(work, Work::Block | Work::Payload) || now.duration_since(*at) < self.repeat_time
+        });
         let (work, (example, _)) = unreadable.first_key_value()?;
         Some(Unreadable { example: example.clone(), costs_duties: *work != Work::Other })
     }
@@ -116,6 +130,45 @@ impl ClientWatch {
                 differs
             });
             sleep(TICK).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const VECTORS: &str = include_str!("../../../../messages/tests/ethereum/vectors/requests.json");
+    const DAY: Duration = Duration::from_secs(86_400);
+
+    /// Bug: an unreadable envelope was a warning, and ended after two epochs.
+    #[test]
+    fn an_unreadable_part_of_a_proposal_is_critical_until_the_same_part_is_readable() {
+        let network = Network::named("mainnet").unwrap();
+        let vectors: Vec<Value> = serde_json::from_str(VECTORS).unwrap();
+        let types = ["BLOCK_V2", "EXECUTION_PAYLOAD_ENVELOPE", "ATTESTATION", "RANDAO_REVEAL"];
+        let readable = types.map(|name| {
+            &vectors.iter().find(|it| it["name"] == format!("{name} mainnet gloas")).unwrap()["request"]
+        });
+
+        for (broken, name) in types.iter().enumerate() {
+            for (next, request) in readable.iter().enumerate() {
+                let watch = ClientWatch::new(&network);
+                let ask = |request: &Value| {
+                    let body = request.to_string().into_bytes();
+                    let parsed = SignRequest::parse(&body, &network);
+                    watch.add(&body, &parsed);
+                    parsed.is_ok()
+                };
+                let is_critical = |later| watch.unreadable(Instant::now() + later).map(|it| it.costs_duties);
+
+                assert!(!ask(&json!({ "type": name })));
+                assert_eq!(is_critical(Duration::ZERO), Some(broken < 3), "{name}");
+                assert!(ask(request));
+                let lasts = broken < 2 && next != broken;
+                assert_eq!(is_critical(DAY), lasts.then_some(true), "{name}, then {}", types[next]);
+            }
         }
     }
 }
