@@ -38,6 +38,8 @@ const VALIDATOR_BYTES: usize = 121;
 const KEY_BYTES: usize = 48;
 const SYNC_SEATS: usize = 512;
 const LOOKAHEAD_SLOTS: usize = 64;
+/// From `deposit_requests_start_index` to the lookahead: six numbers and three offsets.
+const DEPOSIT_START_BYTES: usize = 60;
 
 pub(super) struct BeaconChain {
     /// Its `config.yaml`.
@@ -238,6 +240,12 @@ fn write_genesis(prysm: &Prysm, network: &Path, file: &Path) -> Outcome<()> {
         let key_at = validators + VALIDATOR_BYTES * usize::try_from(index)?;
         state.copy_within(key_at..key_at + KEY_BYTES, SYNC_COMMITTEES_AT + KEY_BYTES * seat);
     }
+
+    // Without a start of deposit requests, Prysm reads the deposit contract. The stand-in for the execution layer has
+    // none, so Prysm would report it as offline.
+    let deposit_start = &mut state[fixed_end - 8 * LOOKAHEAD_SLOTS - DEPOSIT_START_BYTES..][..8];
+    require(*deposit_start == [0xff; 8], "the genesis state has another layout")?;
+    deposit_start.fill(0);
 
     // `prysmctl` gives all of the first slots to validator 0.
     let lookahead = state[fixed_end - 8 * LOOKAHEAD_SLOTS..fixed_end].chunks_exact_mut(8);
