@@ -14,8 +14,17 @@ pub(super) const BEACON_NODE: Target =
 pub(super) const KEY_MANAGER: Target =
     Target { name: "key-manager", seeds: requests, run: read_request, mutations: 2_000 };
 
-const ROUTES: &[&str] =
-    &["genesis", "head/validators", "liveness", "syncing", "rewards", "spec", "proposer", "headers"];
+const ROUTES: &[&str] = &[
+    "genesis",
+    "head/validators",
+    "liveness",
+    "syncing",
+    "rewards",
+    "spec",
+    "proposer",
+    "headers",
+    "blocks",
+];
 const KEY: [u8; 48] = [0xab; 48];
 
 fn network() -> Network {
@@ -27,6 +36,7 @@ fn answers() -> Vec<Vec<u8>> {
     let key = format!("0x{}", hex::encode(KEY));
     let validator =
         json!({"pubkey": key, "slashed": false, "activation_epoch": "0", "exit_epoch": "4000000000"});
+    let bid = json!({"parent_block_hash": "0x01", "block_hash": "0x02"});
     let data = [
         json!({"genesis_time": "1606824023", "genesis_validators_root": root}),
         json!([{"index": "3", "validator": validator}]),
@@ -35,7 +45,8 @@ fn answers() -> Vec<Vec<u8>> {
         json!({"total_rewards": [{"validator_index": "3", "source": "-1", "target": "900"}]}),
         json!({"GLOAS_FORK_EPOCH": "500000"}),
         (1..32).map(|slot| json!({"slot": slot.to_string(), "validator_index": "3"})).collect(),
-        json!({"canonical": true, "header": {"message": {"proposer_index": "3"}}}),
+        json!({"root": root, "canonical": true, "header": {"message": {"proposer_index": "3"}}}),
+        json!({"message": {"parent_root": root, "body": {"signed_execution_payload_bid": {"message": bid}}}}),
     ];
     vec![lines(&data.map(|data| json!({ "data": data })))]
 }

@@ -184,11 +184,12 @@ impl EthereumSigner {
         });
         let standing = Standing::new(Arc::clone(&disk), config, &process);
         let keys = Arc::new(Keys::new(&process, shared_signer, folders, standing, given_up, loaded));
-        let witness = ethereum.witness.clone().map(|it| Witness::start(&keys, it, &mut process.background));
-        let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
         let schedule =
             fork::follow(&network, ethereum, keys.standing.reporter.clone(), &mut process.background);
         let schedule = schedule.map_err(|problem| ConfigError::Ethereum { problem })?;
+        let start_witness = |config| Witness::start(&keys, config, schedule.clone(), &mut process.background);
+        let witness = ethereum.witness.clone().map(start_witness);
+        let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
         let api = Arc::new(Api::new(
             Arc::clone(&keys),
             disk,

@@ -2,7 +2,8 @@
 //!
 //! Upstream: `ethereum/beacon-APIs`. All numbers are JSON strings. An empty list of validators means all of them.
 //! Lighthouse and Nimbus know the liveness of no epoch before the previous one. Prysm knows the rewards of an epoch
-//! only after the next one has ended, and refuses a list with a validator that did not exist then.
+//! only after the next one has ended, and refuses a list with a validator that did not exist then. Prysm 7.1.2 has only
+//! version 1 of the proposer duties, which Gloas deprecates.
 
 use super::streaks::Liveness;
 use super::validator::Validator;
@@ -11,12 +12,13 @@ use interlock_core::{KeyId, PublicKey};
 use interlock_host::try_blocking;
 use interlock_http::header::{CONTENT_TYPE, HeaderValue};
 use interlock_http::{Client, Request, Settings, StatusCode};
-use interlock_messages::ethereum::{EthereumEpoch, Network, Slot};
+use interlock_messages::ethereum::{EthereumEpoch, ForkDate, Network, Slot};
 use interlock_witness::address::target_of;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -29,13 +31,27 @@ const MISSED_SLOTS_MAX: u64 = 4;
 const MALFORMED: &str = "this is not the answer of a beacon node";
 
 pub(super) type PublicKeys = BTreeMap<KeyId, PublicKey>;
+/// What one node shows. A key without a deposit is absent.
+pub(super) type Validators = BTreeMap<KeyId, Validator>;
 
 #[derive(Debug)]
 pub(crate) struct Beacon {
     pub(super) client: Client,
-    /// Each node has its own, so that a wrong index changes only what this node says. A key without a deposit is
-    /// absent.
-    pub(super) validators: BTreeMap<KeyId, Validator>,
+    /// Each node has its own, so that a wrong index changes only what this node says.
+    pub(super) validators: Arc<Validators>,
+    /// Whether the node was [`Condition::Sound`] when it gave them.
+    pub(super) is_sound: bool,
+}
+
+/// How far a synced node is believed.
+#[derive(Debug)]
+pub(super) enum Condition {
+    Sound {
+        gloas_epoch: Option<EthereumEpoch>,
+    },
+    /// It may follow another chain, for this reason. A slashing or a live validator counts on any chain. Its other
+    /// answers do not count.
+    Doubtful(String),
 }
 
 /// The forks of a node that have a date, by their names.
@@ -106,6 +122,37 @@ struct ProposerRow {
     validator_index: Text<u64>,
 }
 
+#[derive(Deserialize)]
+struct Signed<T> {
+    message: T,
+}
+
+/// A block of Gloas.
+#[derive(Deserialize)]
+struct Block {
+    parent_root: String,
+    body: BlockBody,
+}
+
+#[derive(Deserialize)]
+struct BlockBody {
+    signed_execution_payload_bid: Signed<Bid>,
+}
+
+/// The hashes are those of payloads.
+#[derive(Deserialize)]
+struct Bid {
+    parent_block_hash: String,
+    block_hash: String,
+}
+
+#[derive(Debug)]
+pub(super) struct Header {
+    slot: u64,
+    root: String,
+    pub(super) proposer_index: u64,
+}
+
 impl Beacon {
     pub(crate) fn new(url: &str) -> Result<Self, String> {
         Self::with_timeout(url, TIMEOUT)
@@ -120,7 +167,7 @@ impl Beacon {
             reuse: true,
         };
         let client = Client::new(target_of(url)?, &settings).map_err(|error| error.to_string())?;
-        Ok(Self { client, validators: BTreeMap::new() })
+        Ok(Self { client, validators: Arc::default(), is_sound: false })
     }
 
     /// Returns `data` of the answer. With a body, the request is a POST. `None`: the status is 404.
@@ -129,7 +176,7 @@ impl Beacon {
         path: &str,
         body: Option<Value>,
     ) -> Result<Option<T>, String> {
-        let url = format!("/eth/v1/{path}");
+        let url = format!("/eth/{path}");
         let request = body.map_or(Request::get(&url), |body| Request::post(&url, body.to_string()));
         let request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
@@ -151,14 +198,12 @@ impl Beacon {
         path: &str,
         body: Option<Value>,
     ) -> Result<T, String> {
-        self.find(path, body)
-            .await?
-            .ok_or_else(|| format!("/eth/v1/{path}: status {}", StatusCode::NOT_FOUND))
+        self.find(path, body).await?.ok_or_else(|| format!("/eth/{path}: status {}", StatusCode::NOT_FOUND))
     }
 
     /// The Unix time of slot 0, if the node serves this network.
     pub(super) async fn genesis_time(&self, network: &Network) -> Result<u64, String> {
-        let genesis: Value = self.ask("beacon/genesis", None).await?;
+        let genesis: Value = self.ask("v1/beacon/genesis", None).await?;
         if genesis["genesis_validators_root"] != prefixed(&network.genesis_validators_root().0) {
             return Err(format!("its network is not {}", network.name()));
         }
@@ -168,7 +213,11 @@ impl Beacon {
     /// Fails if the node serves another network.
     pub(crate) async fn forks(&self, network: &Network) -> Result<Forks, String> {
         let genesis_time = self.genesis_time(network).await?;
-        let spec: Map<String, Value> = self.ask("config/spec", None).await?;
+        Ok(Forks { genesis_time, epochs: self.fork_epochs().await? })
+    }
+
+    async fn fork_epochs(&self) -> Result<BTreeMap<String, EthereumEpoch>, String> {
+        let spec: Map<String, Value> = self.ask("v1/config/spec", None).await?;
 
         let mut epochs = BTreeMap::new();
         for (setting, value) in &spec {
@@ -176,20 +225,39 @@ impl Beacon {
             epochs.insert(name.to_owned(), number(value).map(EthereumEpoch).ok_or(MALFORMED)?);
         }
         epochs.retain(|_, epoch| *epoch != EthereumEpoch::NEVER);
-        Ok(Forks { genesis_time, epochs })
+        Ok(epochs)
     }
 
     /// Fails unless the node has the blocks of this network up to the end of the epoch. A node that is behind calls
     /// validators not live, and their duties missed.
-    pub(super) async fn check_synced(&self, network: &Network, epoch: u64) -> Result<(), String> {
+    pub(super) async fn condition(&self, network: &Network, epoch: u64) -> Result<Condition, String> {
         self.genesis_time(network).await?;
-        let node: Value = self.ask("node/syncing", None).await?;
+        let node: Value = self.ask("v1/node/syncing", None).await?;
         let head = number(&node["head_slot"]).ok_or(MALFORMED)?;
         let reached = network.epoch_of(Slot(head.saturating_add(MISSED_SLOTS_MAX)));
         if node["is_syncing"] != false || reached <= EthereumEpoch(epoch) {
             return Err(format!("it is behind, at slot {head}"));
         }
-        Ok(())
+
+        if node["is_optimistic"] == true {
+            return Ok(Condition::Doubtful("it is optimistic".to_owned()));
+        }
+        if node["el_offline"] == true {
+            return Ok(Condition::Doubtful("it has lost its execution client".to_owned()));
+        }
+        let gloas_epoch = match self.fork_epochs().await {
+            Ok(epochs) => epochs.get("GLOAS").copied(),
+            Err(error) => return Ok(Condition::Doubtful(error)),
+        };
+
+        // A wrong `gloas_epoch` must not exclude all nodes permanently. So the two epochs need not be equal.
+        let has_begun = |fork: EthereumEpoch| fork.0 <= epoch.saturating_add(1);
+        if let ForkDate::Epoch(ours) = network.gloas()
+            && has_begun(ours) != gloas_epoch.is_some_and(has_begun)
+        {
+            return Ok(Condition::Doubtful(format!("it does not have the Gloas fork at epoch {ours}")));
+        }
+        Ok(Condition::Sound { gloas_epoch })
     }
 
     /// Replaces [`Self::validators`]. After an error, there are none.
@@ -199,8 +267,9 @@ impl Beacon {
         epoch: u64,
         keys: &PublicKeys,
     ) -> Result<(), String> {
-        self.validators.clear();
-        self.check_synced(network, epoch).await?;
+        self.validators = Arc::default();
+        self.is_sound = false;
+        let condition = self.condition(network, epoch).await?;
 
         let mut validators = BTreeMap::new();
         let mut keys = keys.iter().peekable();
@@ -208,7 +277,7 @@ impl Beacon {
             let some = keys.by_ref().take(KEYS_AT_ONCE);
             let ids: BTreeMap<_, _> = some.map(|(id, key)| (prefixed(key.as_bytes()), *id)).collect();
             let body = json!({ "ids": Vec::from_iter(ids.keys()) });
-            let rows: Vec<ValidatorRow> = self.ask("beacon/states/head/validators", Some(body)).await?;
+            let rows: Vec<ValidatorRow> = self.ask("v1/beacon/states/head/validators", Some(body)).await?;
 
             for ValidatorRow { index: Text(index), validator: record } in rows {
                 let validator = Validator {
@@ -220,21 +289,31 @@ impl Beacon {
                 validators.insert(*ids.get(&record.pubkey).ok_or(MALFORMED)?, validator);
             }
         }
-        self.validators = validators;
+
+        self.validators = Arc::new(validators);
+        match condition {
+            Condition::Sound { .. } => self.is_sound = true,
+            Condition::Doubtful(reason) => {
+                tracing::warn!("witness: {} can show only a copy or a slashing: {reason}", self.client);
+            }
+        }
         Ok(())
     }
 
-    /// Whether each key was live in an epoch that has ended. Call [`Self::read_validators`] first.
+    /// Whether each key was live in an epoch that has ended. Call [`Self::read_validators`] first. A doubtful
+    /// node gives only the live keys, so it cannot end a wait.
     pub(super) async fn liveness(&self, epoch: u64, keys: &PublicKeys) -> Result<Liveness, String> {
         let mut rows: Vec<LivenessRow> = Vec::new();
         if let Some(indices) = list(self.validators.values().map(|validator| validator.index)) {
-            rows = self.ask(&format!("validator/liveness/{epoch}"), Some(indices)).await?;
+            rows = self.ask(&format!("v1/validator/liveness/{epoch}"), Some(indices)).await?;
         }
 
         let live: BTreeMap<u64, bool> = rows.iter().map(|row| (row.index.0, row.is_live)).collect();
         let is_live = |id| self.validators.get(id).map_or(Some(false), |it| live.get(&it.index).copied());
         let found: Option<Liveness> = keys.keys().map(|id| Some((*id, is_live(id)?))).collect();
-        Ok(found.ok_or("its answer lacks some validators")?)
+        let mut found = found.ok_or("its answer lacks some validators")?;
+        found.retain(|_, is_live| *is_live || self.is_sound);
+        Ok(found)
     }
 
     /// By validator index. Some nodes leave out a validator that owed nothing.
@@ -245,7 +324,7 @@ impl Beacon {
     ) -> Result<BTreeMap<u64, Reward>, String> {
         let Some(indices) = list(indices) else { return Ok(BTreeMap::new()) };
         let rewards: Rewards =
-            self.ask(&format!("beacon/rewards/attestations/{epoch}"), Some(indices)).await?;
+            self.ask(&format!("v1/beacon/rewards/attestations/{epoch}"), Some(indices)).await?;
         Ok(rewards.total_rewards.into_iter().map(|reward| (reward.validator_index.0, reward)).collect())
     }
 
@@ -263,7 +342,12 @@ impl Beacon {
         network: &Network,
         epoch: u64,
     ) -> Result<BTreeMap<u64, u64>, String> {
-        let rows: Vec<ProposerRow> = self.ask(&format!("validator/duties/proposer/{epoch}"), None).await?;
+        let path = |version| format!("{version}/validator/duties/proposer/{epoch}");
+        // Nodes have no common status for a version that they lack.
+        let rows: Vec<ProposerRow> = match self.ask(&path("v2"), None).await {
+            Ok(rows) => rows,
+            Err(_) => self.ask(&path("v1"), None).await?,
+        };
         let proposers: BTreeMap<_, _> = rows.iter().map(|row| (row.slot.0, row.validator_index.0)).collect();
 
         // Slot 0 has no proposer.
@@ -272,11 +356,32 @@ impl Beacon {
         if is_whole && is_of_epoch { Ok(proposers) } else { Err(MALFORMED.to_owned()) }
     }
 
-    /// The index of the validator whose block the chain has in this slot. `None`: it has none.
-    pub(super) async fn author(&self, slot: u64) -> Result<Option<u64>, String> {
-        let found: Option<Value> = self.find(&format!("beacon/headers/{slot}"), None).await?;
+    /// `None`: the chain has no block in this slot.
+    pub(super) async fn header(&self, slot: u64) -> Result<Option<Header>, String> {
+        let found: Option<Value> = self.find(&format!("v1/beacon/headers/{slot}"), None).await?;
         let Some(block) = found.filter(|block| block["canonical"] != false) else { return Ok(None) };
-        Ok(Some(number(&block["header"]["message"]["proposer_index"]).ok_or(MALFORMED)?))
+        let root = block["root"].as_str().ok_or(MALFORMED)?.to_owned();
+        let proposer_index = number(&block["header"]["message"]["proposer_index"]).ok_or(MALFORMED)?;
+        Ok(Some(Header { slot, root, proposer_index }))
+    }
+
+    /// Whether the chain has the payload of a block of Gloas: the next block builds on it.
+    ///
+    /// The request for the envelope cannot show that. A node also keeps an envelope that came too late.
+    pub(super) async fn has_payload(&self, network: &Network, header: &Header) -> Result<bool, String> {
+        let path = |slot| format!("v2/beacon/blocks/{slot}");
+        let block: Signed<Block> = self.ask(&path(header.slot), None).await?;
+        let payload = block.message.body.signed_execution_payload_bid.message.block_hash;
+
+        for later in 1..=network.slots_per_epoch() {
+            let found = self.find(&path(header.slot.saturating_add(later)), None).await?;
+            let Some(Signed::<Block> { message: next }) = found else { continue };
+            if next.parent_root != header.root {
+                break;
+            }
+            return Ok(next.body.signed_execution_payload_bid.message.parent_block_hash == payload);
+        }
+        Err("it shows no next block".to_owned())
     }
 }
 

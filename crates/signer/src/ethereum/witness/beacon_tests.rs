@@ -1,7 +1,9 @@
-//! What the requests cost, and which answers count as unknown.
+//! What the requests cost, which answers count as unknown, and what counts if nodes differ.
 
 #[path = "../../../tests/signers/ethereum/beacon_node.rs"]
 mod beacon_node;
+#[path = "differing_tests.rs"]
+mod differing;
 
 use super::super::account::{Accountant, Roster};
 use super::*;
@@ -60,12 +62,8 @@ async fn the_duties_of_an_epoch_are_those_that_the_node_shows() {
         view.validators.pop();
     }
     world.liveness().await.unwrap();
-    let roster = Roster {
-        network: world.network.clone().with_genesis_time(1_700_000_000),
-        ended_epoch: epoch + 9,
-        validators: world.keys.keys().map(|key| (*key, world.beacon.validators.get(key).copied())).collect(),
-        next_epoch: None,
-    };
+    let network = world.network.clone().with_genesis_time(1_700_000_000);
+    let roster = Roster::new(&network, epoch + 9, &world.keys, std::slice::from_ref(&world.beacon));
     let accountant = Accountant::new(std::slice::from_ref(&world.node.url)).unwrap();
 
     let note = accountant.read(&roster, epoch).await.unwrap();

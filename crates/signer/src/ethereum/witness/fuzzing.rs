@@ -23,7 +23,8 @@ pub async fn read_beacon_node(url: &str, network: Network, key: PublicKey) -> Re
     node.read_validators(&network, epoch, &keys).await?;
     node.liveness(epoch, &keys).await?;
     node.proposers(&network, 0).await?;
-    node.author(1).await?;
+    let header = node.header(1).await?.ok_or("no block")?;
+    node.has_payload(&network, &header).await?;
     node.attested(epoch, &[id]).await?.first().ok_or("no attestation")?;
     Ok(())
 }

@@ -3,10 +3,13 @@
 //!
 //! The leader compares the live keys with its approvals. One beacon node can cause an alarm, and can make a key wait
 //! that has not begun to sign. A freeze needs two nodes that both show an attestation, or a slashing.
+//!
+//! Only a sound node can end a wait, or add to the account: see [`beacon::Condition`].
 
 mod account;
 mod beacon;
 pub mod fuzzing;
+mod poll;
 mod streaks;
 mod validator;
 
@@ -21,7 +24,7 @@ use interlock_client::{CallLimits, KeySelector, Refusal, Repeat, get_key, unix_s
 use interlock_core::{KeyId, Rule};
 use interlock_health::Standing;
 use interlock_host::Mutex;
-use interlock_messages::ethereum::{EthereumEpoch, Network, Slot};
+use interlock_messages::ethereum::{EthereumEpoch, ForkDate, Network, Slot};
 use interlock_proto::v1::witness_request::Seen;
 use interlock_proto::{WITNESSED_MAX, v1, validator_standing_to_wire};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +35,7 @@ use streaks::Streaks;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use validator::most_serious;
+use validator::most_shown;
 
 /// Pause between two looks at the clock.
 const TICK: Duration = Duration::from_millis(250);
@@ -44,7 +47,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Single epochs can fail: Lodestar has no rewards if the next epoch ends without a block.
 const UNREAD_EPOCHS_MAX: usize = 3;
 
-const BLIND: &str = "its witness reads no beacon node, so it sees no copy and ends no wait: see its log";
+const BLIND: &str = "its witness can use no beacon node, so it may miss a copy and ends no wait: see its log";
 
 #[derive(Debug)]
 pub(super) struct Witness {
@@ -53,16 +56,18 @@ pub(super) struct Witness {
     streaks: Mutex<Streaks>,
     /// Whether a key has begun to sign, while the guard nodes describe it with this log index. An unfreeze changes it.
     begun: Mutex<BTreeMap<KeyId, (Option<u64>, bool)>>,
-    /// Beacon nodes that answered about the newest epoch.
+    /// Sound beacon nodes that answered about the newest epoch.
     answering: AtomicUsize,
     /// The newest epochs in a row whose duties no node has given.
     unread_epochs: AtomicUsize,
 }
 
 impl Witness {
+    /// `schedule` has the epoch of the fork that counts now.
     pub(super) fn start(
         keys: &Arc<Keys>,
         config: BeaconWitnessConfig,
+        schedule: watch::Receiver<Network>,
         tasks: &mut JoinSet<()>,
     ) -> Result<Arc<Self>, String> {
         let nodes = config.beacon_nodes.iter().map(|url| Beacon::new(url)).collect::<Result<_, _>>()?;
@@ -78,7 +83,7 @@ impl Witness {
         if witness.config.uptime != Some(false) {
             tasks.spawn(Accountant::new(&witness.config.beacon_nodes)?.run(Arc::clone(&witness), receiver));
         }
-        tasks.spawn(Arc::clone(&witness).run(nodes, rosters));
+        tasks.spawn(Arc::clone(&witness).run(nodes, schedule, rosters));
         Ok(witness)
     }
 
@@ -128,7 +133,12 @@ impl Witness {
         Ok(!record.starting)
     }
 
-    async fn run(self: Arc<Self>, mut nodes: Vec<Beacon>, rosters: watch::Sender<Option<Arc<Roster>>>) {
+    async fn run(
+        self: Arc<Self>,
+        mut nodes: Vec<Beacon>,
+        schedule: watch::Receiver<Network>,
+        rosters: watch::Sender<Option<Arc<Roster>>>,
+    ) {
         let network =
             with_time(self.keys.shared_signer.network.clone(), &nodes, || self.set_error(Some(BLIND))).await;
         let mut checked = None;
@@ -138,7 +148,11 @@ impl Witness {
                 let is_first = std::mem::replace(&mut checked, ended).is_none();
                 let keys =
                     self.keys.key_map().iter().map(|(key, it)| (it.shared.key.id(), key.clone())).collect();
-                let has_standings = self.observe(&network, epoch, &keys, &mut nodes).await;
+                let network = match schedule.borrow().gloas() {
+                    ForkDate::Epoch(fork) => network.clone().with_gloas_epoch(fork),
+                    ForkDate::Provisional(_) | ForkDate::Open => network.clone(),
+                };
+                self.observe(&network, epoch, &keys, &mut nodes).await;
                 // Only epochs after an unfreeze count. A new process does not know when that was.
                 self.streaks.lock().forget_live(|key| is_first || !self.keys.standing.is_active(key));
                 if let Err(error) = self.report(&network, epoch.saturating_sub(1), &nodes).await {
@@ -146,11 +160,9 @@ impl Witness {
                     // Our own signers may have signed aggregates, but no attestations.
                     self.streaks.lock().forget_live(|_| true);
                 }
-                if has_standings {
-                    match self.report_standings(&network, epoch, &keys, &nodes).await {
-                        Ok(roster) => drop(rosters.send_replace(roster.map(Arc::new))),
-                        Err(error) => tracing::warn!("witness: cannot report the standings: {error}"),
-                    }
+                match self.report_standings(Roster::new(&network, epoch, &keys, &nodes), &nodes).await {
+                    Ok(roster) => drop(rosters.send_replace(roster.map(Arc::new))),
+                    Err(error) => tracing::warn!("witness: cannot report the standings: {error}"),
                 }
                 self.set_error(self.find_error(epoch.saturating_sub(1), &nodes).await);
             }
@@ -163,7 +175,8 @@ impl Witness {
         if self.answering() == 0 {
             return Some(BLIND);
         }
-        let owing = nodes.iter().flat_map(|node| &node.validators).find(|(_, it)| it.must_attest(epoch));
+        let owing =
+            nodes.iter().flat_map(|node| node.validators.iter()).find(|(_, it)| it.must_attest(epoch));
         if let Some((key, _)) = owing.filter(|_| self.config.on_foreign == OnForeign::Freeze) {
             let mut able = 0;
             for node in nodes.iter().filter(|node| node.validators.contains_key(key)) {
@@ -188,52 +201,38 @@ impl Witness {
             .change(|report| std::mem::replace(&mut report.witness_error, error) != report.witness_error);
     }
 
-    /// Returns whether a node has shown the validators.
-    async fn observe(&self, network: &Network, epoch: u64, keys: &PublicKeys, nodes: &mut [Beacon]) -> bool {
-        let (mut answers, mut has_standings) = (Vec::new(), false);
+    async fn observe(&self, network: &Network, epoch: u64, keys: &PublicKeys, nodes: &mut [Beacon]) {
+        let mut answers = Vec::new();
+        let mut answering = 0;
         for node in nodes {
             let liveness = match node.read_validators(network, epoch, keys).await {
-                Ok(()) => {
-                    has_standings = true;
-                    node.liveness(epoch, keys).await
-                }
+                Ok(()) => node.liveness(epoch, keys).await,
                 Err(error) => Err(error),
             };
             match liveness {
-                Ok(answer) => answers.push(answer),
+                Ok(answer) => {
+                    answers.push(answer);
+                    answering += usize::from(node.is_sound);
+                }
                 Err(error) => {
                     tracing::warn!("witness: no liveness of epoch {epoch} from {}: {error}", node.client)
                 }
             }
         }
-        self.answering.store(answers.len(), Ordering::Relaxed);
+        self.answering.store(answering, Ordering::Relaxed);
         self.streaks.lock().add(epoch, answers.iter());
-        has_standings
     }
 
-    /// `None`: the guard cluster keeps no account of epochs.
-    async fn report_standings(
-        &self,
-        network: &Network,
-        ended_epoch: u64,
-        keys: &PublicKeys,
-        nodes: &[Beacon],
-    ) -> Result<Option<Roster>, String> {
-        let present = ended_epoch.saturating_add(1);
-        let mut roster =
-            Roster { network: network.clone(), ended_epoch, validators: BTreeMap::new(), next_epoch: None };
+    /// `None`: no standing is known, or the guard cluster keeps no account of epochs.
+    async fn report_standings(&self, mut roster: Roster, nodes: &[Beacon]) -> Result<Option<Roster>, String> {
+        let present = roster.ended_epoch.saturating_add(1);
         let mut standings = Vec::new();
-        for key in keys.keys() {
-            let answers = nodes.iter().filter_map(|node| node.validators.get(key).copied());
-            let is_agreed = answers.clone().filter(|validator| validator.is_slashed).count() >= 2;
-            let validator = most_serious(answers, present);
-            roster.validators.insert(*key, validator);
+        for &key in &roster.keys {
+            let Some(standing) = standing_of(key, nodes, present) else { continue };
             standings.push(v1::ValidatorStanding {
                 key_id: key.0.to_vec(),
-                standing: validator_standing_to_wire(
-                    validator.map_or(Standing::Pending, |it| it.standing(present)),
-                ),
-                freeze: is_agreed && self.config.on_foreign == OnForeign::Freeze,
+                standing: validator_standing_to_wire(standing),
+                freeze: self.config.on_foreign == OnForeign::Freeze && showing_slashed(key, nodes) >= 2,
             });
         }
 
@@ -293,6 +292,19 @@ impl Witness {
         let answer = self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;
         answer.map_err(|error| error.to_string())
     }
+}
+
+/// Any node can show a slashing, also a doubtful one. `None`: no node does, and no node is sound.
+fn standing_of(key: KeyId, nodes: &[Beacon], epoch: u64) -> Option<Standing> {
+    if showing_slashed(key, nodes) > 0 {
+        return Some(Standing::Slashed);
+    }
+    let sound = nodes.iter().filter(|node| node.is_sound);
+    most_shown(&Vec::from_iter(sound.map(|node| node.validators.get(&key).copied())), epoch)
+}
+
+fn showing_slashed(key: KeyId, nodes: &[Beacon]) -> usize {
+    nodes.iter().filter(|node| node.validators.get(&key).is_some_and(|it| it.is_slashed)).count()
 }
 
 /// The keys whose attestation two nodes show on the chain.

@@ -31,9 +31,15 @@ impl Validator {
     }
 }
 
-/// The answer that counts if nodes differ. So one wrong node hides neither a slashing nor a duty.
-pub(super) fn most_serious(answers: impl Iterator<Item = Validator>, epoch: u64) -> Option<Validator> {
-    answers.max_by_key(|validator| (validator.is_slashed, validator.must_attest(epoch)))
+/// The standing that counts, of what the sound nodes show. `None` is a key without a deposit.
+///
+/// Most nodes decide. In a tie, a duty wins, so that one wrong node does not hide it.
+pub(super) fn most_shown(answers: &[Option<Validator>], epoch: u64) -> Option<Standing> {
+    let standings = answers.iter().map(|answer| answer.map_or(Standing::Pending, |it| it.standing(epoch)));
+    standings.clone().max_by_key(|standing| {
+        let count = standings.clone().filter(|other| other == standing).count();
+        (count, matches!(standing, Standing::Active | Standing::Exiting), *standing != Standing::Pending)
+    })
 }
 
 #[cfg(test)]
@@ -44,7 +50,7 @@ mod tests {
         Validator { index: 1, activation_epoch: 5, exit_epoch: u64::MAX, is_slashed: false };
 
     #[test]
-    fn one_wrong_node_hides_neither_a_slashing_nor_a_duty() {
+    fn one_wrong_node_hides_no_duty_and_two_nodes_outvote_it() {
         let pending = Validator { activation_epoch: 11, ..ACTIVE };
         let exited = Validator { exit_epoch: 10, ..ACTIVE };
         let exiting = Validator { exit_epoch: 11, ..ACTIVE };
@@ -55,12 +61,12 @@ mod tests {
             ["pending", "active", "exiting", "exited", "slashed"]
         );
 
-        for other in all {
-            for order in [[0, 1], [1, 0]] {
-                let with =
-                    |true_one| most_serious(order.map(|at| [true_one, other][at]).into_iter(), 10).unwrap();
-                assert!(with(slashed).is_slashed);
-                assert!(with(ACTIVE).must_attest(10) || other.is_slashed, "{other:?}");
+        for wrong in all[..4].iter().copied().map(Some).chain([None]) {
+            for answers in [[wrong, Some(ACTIVE)], [Some(ACTIVE), wrong]] {
+                assert!(matches!(most_shown(&answers, 10), Some(Standing::Active | Standing::Exiting)));
+            }
+            for right in all {
+                assert_eq!(most_shown(&[Some(right), Some(right), wrong], 10), Some(right.standing(10)));
             }
         }
     }

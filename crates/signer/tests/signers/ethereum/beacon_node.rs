@@ -3,7 +3,8 @@
 //! It follows `ethereum/beacon-APIs`, and these habits of clients: Lighthouse (`http_api`, `validator_seen_at_epoch`)
 //! knows the liveness of no epoch before the previous one, counts an aggregate as live, and answers "not live" while it
 //! syncs. Prysm (`rpc/eth/validator`, `rpc/eth/rewards`) refuses an empty list for liveness, and has rewards only two
-//! epochs later. Teku has no reward for a validator that owed nothing. A slot without a block has status 404.
+//! epochs later. Release 7.1.2 lacks version 2 of the proposer duties. Teku has no reward for a validator that owed
+//! nothing. A slot without a block has status 404.
 
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ pub(super) fn epoch_now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() - GENESIS_TIME
 }
 
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(super) struct View {
     pub(super) root: String,
     /// Public keys, by index.
@@ -33,7 +34,16 @@ pub(super) struct View {
     pub(super) slashed: BTreeSet<usize>,
     /// By index.
     pub(super) exit_epochs: BTreeMap<usize, u64>,
+    /// Indices whose blocks have no payload.
+    pub(super) losing_payloads: BTreeSet<usize>,
     pub(super) is_syncing: bool,
+    pub(super) is_optimistic: bool,
+    pub(super) el_offline: bool,
+    pub(super) slots_behind: u64,
+    /// A path with one of these parts gets this status.
+    pub(super) refused: Vec<(&'static str, u16)>,
+    /// The present epoch. `None`: that of the clock.
+    pub(super) epoch: Option<u64>,
     /// The answer to each request for liveness, instead of the true one.
     pub(super) liveness: Option<Value>,
     /// `None`: the fork has no date.
@@ -94,20 +104,26 @@ impl View {
         let texts =
             |list: &Value| serde_json::from_value::<BTreeSet<String>>(list.clone()).map_err(|_| 400_u16);
         let attests = |index: &str| !self.is_syncing && self.attesting.contains(&index.parse().unwrap());
-        let (route, last) =
-            path.strip_prefix("/eth/v1/").and_then(|it| it.rsplit_once('/')).ok_or(404_u16)?;
+        if let Some((_, status)) = self.refused.iter().find(|(part, _)| path.contains(part)) {
+            return Err(*status);
+        }
+        let now = self.epoch.unwrap_or_else(epoch_now);
+        let (route, last) = path.strip_prefix("/eth/").and_then(|it| it.rsplit_once('/')).ok_or(404_u16)?;
         Ok(match (route, last, last.parse::<u64>()) {
-            ("beacon", "genesis", _) => {
+            ("v1/beacon", "genesis", _) => {
                 json!({"genesis_time": GENESIS_TIME.to_string(), "genesis_validators_root": self.root})
             }
-            ("config", "spec", _) => {
+            ("v1/config", "spec", _) => {
                 let [gloas, heze] = [self.gloas_epoch, self.heze_epoch].map(|it| it.unwrap_or(u64::MAX).to_string());
                 json!({"FULU_FORK_EPOCH": "5", "EIP7594_FORK_EPOCH": "5", "GLOAS_FORK_EPOCH": gloas, "HEZE_FORK_EPOCH": heze})
             }
-            ("node", "syncing", _) => {
-                json!({"head_slot": (epoch_now() * 8).to_string(), "is_syncing": self.is_syncing})
+            ("v1/node", "syncing", _) => {
+                json!({
+                    "head_slot": (now * 8 - self.slots_behind).to_string(), "is_syncing": self.is_syncing,
+                    "is_optimistic": self.is_optimistic, "el_offline": self.el_offline,
+                })
             }
-            ("beacon/states/head", "validators", _) => {
+            ("v1/beacon/states/head", "validators", _) => {
                 let ids = texts(&body["ids"])?;
                 let found = self.validators.iter().enumerate().filter(|(_, key)| ids.contains(*key));
                 let row = |(index, key): (usize, &String)| {
@@ -117,8 +133,8 @@ impl View {
                 };
                 found.map(row).collect()
             }
-            ("validator/liveness", _, Ok(epoch))
-                if epoch.abs_diff(epoch_now()) <= 1 && *body != json!([]) =>
+            ("v1/validator/liveness", _, Ok(epoch))
+                if epoch.abs_diff(now) <= 1 && *body != json!([]) =>
             {
                 let is_live =
                     |index: &str| attests(index) || self.aggregating.contains(&index.parse().unwrap());
@@ -126,7 +142,7 @@ impl View {
                     texts(body)?.iter().map(|it| json!({"index": it, "is_live": is_live(it)})).collect();
                 self.liveness.clone().unwrap_or(all)
             }
-            ("beacon/rewards/attestations", _, Ok(epoch)) if epoch + 2 <= epoch_now() => {
+            ("v1/beacon/rewards/attestations", _, Ok(epoch)) if epoch + 2 <= now => {
                 let reward = |index: String| {
                     let gwei = if attests(&index) { "5000" } else { "-5000" };
                     json!({"validator_index": index, "source": gwei, "target": gwei})
@@ -135,15 +151,34 @@ impl View {
                 json!({"ideal_rewards": [], "total_rewards": owing.map(reward).collect::<Value>()})
             }
             // The validators 0 to 7 take turns.
-            ("validator/duties/proposer", _, Ok(epoch)) => (0..8)
+            ("v1/validator/duties/proposer" | "v2/validator/duties/proposer", _, Ok(epoch)) => (0..8)
                 .map(|index| json!({"slot": (epoch * 8 + index).to_string(), "validator_index": index.to_string()}))
                 .collect(),
-            ("beacon/headers", _, Ok(slot)) => {
-                let index = Some((slot % 8).to_string()).filter(|index| attests(index)).ok_or(404_u16)?;
-                json!({"canonical": true, "header": {"message": {"proposer_index": index}}})
+            ("v1/beacon/headers" | "v2/beacon/blocks", _, Ok(slot)) if !self.has_block(slot) => return Err(404),
+            ("v1/beacon/headers", _, Ok(slot)) => {
+                let header = json!({"message": {"proposer_index": (slot % 8).to_string()}});
+                json!({"root": format!("{slot:#066x}"), "canonical": true, "header": header})
             }
+            ("v2/beacon/blocks", _, Ok(slot)) => self.block(slot),
             _ => return Err(400),
         })
+    }
+
+    fn has_block(&self, slot: u64) -> bool {
+        !self.is_syncing && self.attesting.contains(&(slot as usize % 8))
+    }
+
+    /// The root of a block and the hash of its payload are its slot.
+    fn block(&self, slot: u64) -> Value {
+        let earlier = (slot - 8..slot).rev().filter(|slot| self.has_block(*slot));
+        let full = earlier.clone().find(|slot| !self.losing_payloads.contains(&(*slot as usize % 8)));
+        let [parent, full, own] =
+            [earlier.max(), full, Some(slot)].map(|it| format!("{:#066x}", it.unwrap_or(0)));
+
+        let bid = json!({"message": {"parent_block_hash": full, "block_hash": own}});
+        let has_gloas = self.gloas_epoch.is_some_and(|fork| fork <= slot / 8);
+        let body = if has_gloas { json!({"signed_execution_payload_bid": bid}) } else { json!({}) };
+        json!({"message": {"parent_root": parent, "body": body}})
     }
 
     fn exit_epoch(&self, index: usize) -> u64 {

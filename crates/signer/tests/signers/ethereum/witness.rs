@@ -91,6 +91,27 @@ async fn a_new_key_waits_while_its_old_signer_runs() {
     eventually("a waiting key", async || is_refused("so far 0").await).await;
 }
 
+/// Bug: a node on the old chain saw no copy, and ended the wait.
+#[tokio::test]
+async fn a_node_that_lacks_the_fork_of_the_other_nodes_ends_no_wait() {
+    let world = World::new().await;
+    world.remove(0);
+    world.add(0, NOTHING);
+    let nodes = [node().await, node().await, node().await];
+    for node in &nodes[1..] {
+        node.view.lock().gloas_epoch = Some(900);
+        node.view.lock().refused = vec![("liveness", 503)];
+    }
+    let alpha = watching(&world, "alpha", &nodes.each_ref(), "wait_epochs = 2").await;
+
+    eventually("four epochs", async || (nodes[0].asked("liveness") > 4).then_some(())).await;
+    let (status, refusal) = sign(&alpha, world.key(0), &vote(7)).await;
+    assert!(status == 412 && refusal.contains("so far 0"), "{status} {refusal}");
+
+    nodes[0].view.lock().gloas_epoch = Some(900);
+    wait_for_vote(&alpha, 0, 7).await;
+}
+
 #[tokio::test]
 async fn only_an_attestation_without_an_approval_that_two_nodes_show_freezes_a_key() {
     let world = World::new().await;
