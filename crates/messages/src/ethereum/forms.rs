@@ -24,7 +24,7 @@ pub(super) enum Shape {
     Block,
     /// The message itself, or `data` next to a `version`.
     Aggregate,
-    /// `data` next to the `version` GLOAS.
+    /// `data` next to the `version` GLOAS, or the message itself.
     SinceGloas(&'static Kind),
 }
 
@@ -41,7 +41,7 @@ pub(super) enum Version {
     Stated(Path),
 }
 
-/// Whether a second signature can cause slashing.
+/// What a signature can cost.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Danger {
     None,
@@ -49,9 +49,23 @@ pub(super) enum Danger {
     Block,
     /// Two votes for one target cause slashing, and so does a vote that surrounds another.
     Attestation,
+    Exit,
+    Deposit,
+    /// The validator's fees go to the address at this path.
+    Fees(Path),
 }
 
-pub(super) const SOURCE_EPOCH: Path = &["source", "epoch"];
+impl Danger {
+    /// The path of the value that a check needs; empty if there is none.
+    pub(super) fn path(&self) -> Path {
+        match self {
+            Self::Attestation => &["source", "epoch"],
+            Self::Deposit => &["withdrawal_credentials"],
+            Self::Fees(path) => path,
+            Self::None | Self::Block | Self::Exit => &[],
+        }
+    }
+}
 
 const fn harmless(
     name: &'static str,
@@ -66,7 +80,7 @@ const fn harmless(
 use Shape::{Plain, SinceGloas};
 use Version::{AtEpoch, AtSlot, Genesis, OfExit, Stated};
 
-pub(super) static FORMS: [Form; 18] = [
+pub(super) static FORMS: [Form; 20] = [
     Form {
         name: "ATTESTATION",
         field: "attestation",
@@ -119,13 +133,14 @@ pub(super) static FORMS: [Form; 18] = [
         Purpose::RANDAO,
         AtEpoch(&["epoch"]),
     ),
-    harmless(
-        "VOLUNTARY_EXIT",
-        "voluntary_exit",
-        Plain(&c::VOLUNTARY_EXIT),
-        Purpose::VOLUNTARY_EXIT,
-        OfExit(&["epoch"]),
-    ),
+    Form {
+        name: "VOLUNTARY_EXIT",
+        field: "voluntary_exit",
+        shape: Plain(&c::VOLUNTARY_EXIT),
+        purpose: Purpose::VOLUNTARY_EXIT,
+        version: OfExit(&["epoch"]),
+        danger: Danger::Exit,
+    },
     harmless(
         "SYNC_COMMITTEE_MESSAGE",
         "sync_committee_message",
@@ -147,27 +162,31 @@ pub(super) static FORMS: [Form; 18] = [
         Purpose::CONTRIBUTION_AND_PROOF,
         AtSlot(&["contribution", "slot"]),
     ),
-    harmless(
-        "VALIDATOR_REGISTRATION",
-        "validator_registration",
-        Plain(&c::VALIDATOR_REGISTRATION),
-        Purpose::APPLICATION_BUILDER,
-        Genesis,
-    ),
-    harmless(
-        "DEPOSIT",
-        "deposit",
-        Plain(&c::DEPOSIT_MESSAGE),
-        Purpose::DEPOSIT,
-        Stated(&["genesis_fork_version"]),
-    ),
-    harmless(
-        "EXECUTION_PAYLOAD_ENVELOPE",
-        "execution_payload_envelope",
-        SinceGloas(&c::EXECUTION_PAYLOAD_ENVELOPE),
-        Purpose::BEACON_BUILDER,
-        AtSlot(&["payload", "slot_number"]),
-    ),
+    Form {
+        name: "VALIDATOR_REGISTRATION",
+        field: "validator_registration",
+        shape: Plain(&c::VALIDATOR_REGISTRATION),
+        purpose: Purpose::APPLICATION_BUILDER,
+        version: Genesis,
+        danger: Danger::Fees(&["fee_recipient"]),
+    },
+    Form {
+        name: "DEPOSIT",
+        field: "deposit",
+        shape: Plain(&c::DEPOSIT_MESSAGE),
+        purpose: Purpose::DEPOSIT,
+        version: Stated(&["genesis_fork_version"]),
+        danger: Danger::Deposit,
+    },
+    Form {
+        name: "EXECUTION_PAYLOAD_ENVELOPE",
+        field: "execution_payload_envelope",
+        shape: SinceGloas(&c::EXECUTION_PAYLOAD_ENVELOPE),
+        purpose: Purpose::BEACON_BUILDER,
+        version: AtSlot(&["payload", "slot_number"]),
+        danger: Danger::Fees(&["payload", "fee_recipient"]),
+    },
+    // Only a builder bids, and the fee recipient of a bid belongs to another validator.
     harmless(
         "EXECUTION_PAYLOAD_BID",
         "execution_payload_bid",
@@ -182,13 +201,30 @@ pub(super) static FORMS: [Form; 18] = [
         Purpose::PAYLOAD_ATTESTER,
         AtSlot(&["slot"]),
     ),
+    // Grandine, and earlier code of Lodestar.
     harmless(
-        "PROPOSER_PREFERENCES",
-        "proposer_preferences",
-        SinceGloas(&c::PROPOSER_PREFERENCES),
-        Purpose::PROPOSER_PREFERENCES,
-        AtSlot(&["proposal_slot"]),
+        "PAYLOAD_ATTESTATION",
+        "payload_attestation",
+        SinceGloas(&c::PAYLOAD_ATTESTATION_DATA),
+        Purpose::PAYLOAD_ATTESTER,
+        AtSlot(&["slot"]),
     ),
+    // Earlier code of Lighthouse.
+    harmless(
+        "PAYLOAD_ATTESTATION",
+        "payload_attestation_data",
+        SinceGloas(&c::PAYLOAD_ATTESTATION_DATA),
+        Purpose::PAYLOAD_ATTESTER,
+        AtSlot(&["slot"]),
+    ),
+    Form {
+        name: "PROPOSER_PREFERENCES",
+        field: "proposer_preferences",
+        shape: SinceGloas(&c::PROPOSER_PREFERENCES),
+        purpose: Purpose::PROPOSER_PREFERENCES,
+        version: AtSlot(&["proposal_slot"]),
+        danger: Danger::Fees(&["fee_recipient"]),
+    },
     harmless(
         "BUILDER_REQUEST_AUTH",
         "builder_request_auth",

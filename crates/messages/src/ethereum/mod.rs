@@ -28,6 +28,7 @@
 //! [`Network::from_config`].
 
 mod containers;
+mod effect;
 mod forms;
 mod network;
 mod request;
@@ -35,6 +36,7 @@ mod request_error;
 mod signing_root;
 mod ssz;
 
+pub use effect::{Address, Effect};
 pub use network::{AHEAD_MAX_S, EthereumEpoch, ForkDate, Network, NetworkError, Slot};
 pub use request::{
     PUBLIC_KEY_BYTES, REQUEST_MAX_BYTES, SignRequest, SlashableMessage, UnslashableMessage, exact_message,

@@ -2,7 +2,9 @@
 
 use crate::forks::{Vector, parse, root, vector, vectors};
 use interlock_core::Digest;
-use interlock_messages::ethereum::{REQUEST_MAX_BYTES, RequestError, SignRequest, parse_identifier};
+use interlock_messages::ethereum::{
+    Address, Effect, REQUEST_MAX_BYTES, RequestError, SignRequest, parse_identifier,
+};
 use serde_json::{Value, json};
 
 /// Writes numbers without quotes, and `true` and `false` with quotes.
@@ -139,4 +141,72 @@ fn bytes_of_another_length_are_not_padded_or_cut() {
     assert_eq!(parse_identifier(&"ab".repeat(49)), Err(RequestError::NoPublicKey));
     let longest = SignRequest::parse(&vec![b'x'; REQUEST_MAX_BYTES], &network).unwrap_err();
     assert_eq!(longest.status(), 400, "it is not too long: {longest}");
+}
+
+#[test]
+fn a_message_of_gloas_has_one_root_in_the_form_of_each_client() {
+    for (official, type_name, field) in [
+        ("PAYLOAD_ATTESTATION_MESSAGE", "PAYLOAD_ATTESTATION_MESSAGE", "payload_attestation_message"),
+        ("PAYLOAD_ATTESTATION_MESSAGE", "PAYLOAD_ATTESTATION", "payload_attestation"),
+        ("PAYLOAD_ATTESTATION_MESSAGE", "PAYLOAD_ATTESTATION", "payload_attestation_data"),
+        ("PROPOSER_PREFERENCES", "PROPOSER_PREFERENCES", "proposer_preferences"),
+        ("EXECUTION_PAYLOAD_ENVELOPE", "EXECUTION_PAYLOAD_ENVELOPE", "execution_payload_envelope"),
+        ("EXECUTION_PAYLOAD_BID", "EXECUTION_PAYLOAD_BID", "execution_payload_bid"),
+    ] {
+        let Vector { network, mut request, root: expected, .. } =
+            vector(&format!("{official} mainnet gloas"));
+        let effect = parse(&request, &network).unwrap().effect();
+        let wrapped = request.as_object_mut().unwrap().remove(&official.to_lowercase()).unwrap();
+        request["type"] = type_name.into();
+
+        for message in [&wrapped, &wrapped["data"]] {
+            request[field] = message.clone();
+            let parsed = parse(&request, &network).unwrap();
+            assert_eq!(
+                (parsed.signing_root().to_string(), parsed.effect()),
+                (expected.clone(), effect),
+                "{field}"
+            );
+        }
+    }
+}
+
+#[test]
+fn only_a_message_that_is_new_in_gloas_may_state_a_fork_that_its_root_does_not_have() {
+    let genesis = json!({"previous_version": "0x00000000", "current_version": "0x00000000", "epoch": "0"});
+    for (type_name, is_accepted) in
+        [("PROPOSER_PREFERENCES", true), ("RANDAO_REVEAL", false), ("ATTESTATION", false)]
+    {
+        let Vector { network, mut request, root: expected, .. } =
+            vector(&format!("{type_name} mainnet gloas"));
+        request["fork_info"]["fork"] = genesis.clone();
+        request["signingRoot"] = expected.clone().into();
+        let parsed = parse(&request, &network).map(|parsed| parsed.signing_root().to_string());
+        assert_eq!(parsed.ok(), is_accepted.then_some(expected), "{type_name}");
+
+        request["signingRoot"] = format!("0x{}", "ab".repeat(32)).into();
+        parse(&request, &network).unwrap_err();
+    }
+}
+
+#[test]
+fn each_message_that_is_final_or_names_the_fee_recipient_says_so() {
+    fn bytes<const BYTES: usize>(text: &Value) -> [u8; BYTES] {
+        hex::decode(&text.as_str().unwrap()[2..]).unwrap().try_into().unwrap()
+    }
+    let fees = |message: &Value| Effect::Fees { recipient: Address(bytes(&message["fee_recipient"])) };
+
+    for Vector { name, network, request, .. } in vectors() {
+        let expected = match request["type"].as_str().unwrap() {
+            "VOLUNTARY_EXIT" => Effect::Exit,
+            "DEPOSIT" => Effect::Deposit {
+                withdrawal_credentials: bytes(&request["deposit"]["withdrawal_credentials"]),
+            },
+            "VALIDATOR_REGISTRATION" => fees(&request["validator_registration"]),
+            "PROPOSER_PREFERENCES" => fees(&request["proposer_preferences"]["data"]),
+            "EXECUTION_PAYLOAD_ENVELOPE" => fees(&request["execution_payload_envelope"]["data"]["payload"]),
+            _ => Effect::None,
+        };
+        assert_eq!(parse(&request, &network).unwrap().effect(), expected, "{name}");
+    }
 }

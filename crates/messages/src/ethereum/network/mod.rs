@@ -230,6 +230,10 @@ impl Network {
         }
     }
 
+    pub(super) fn gloas_version(&self) -> ForkVersion {
+        self.gloas_version
+    }
+
     /// Whether messages have the form of Gloas. Either the epoch or the version from the client is enough. So signing
     /// also works if this program does not know the date yet.
     pub(super) fn has_gloas(&self, fork: ForkVersion, epoch: EthereumEpoch) -> bool {

@@ -31,7 +31,7 @@ pub fn exact_message(body: &[u8], network: &Network) -> Result<Option<Vec<u8>>, 
     let header = Header::read(body)?;
     let message = Message::new(body, network, &header)?;
     let exact = match (&message.form.danger, &message.form.shape) {
-        (Danger::None, _) => return Ok(None),
+        (Danger::None | Danger::Exit | Danger::Deposit | Danger::Fees(_), _) => return Ok(None),
         (Danger::Attestation, Shape::Plain(kind)) => message.exact(None, kind, ATTESTATION),
         (_, Shape::Plain(kind)) => message.exact(None, kind, BLOCK),
         _ => {

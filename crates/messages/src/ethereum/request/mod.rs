@@ -5,7 +5,8 @@ mod exact;
 pub use exact::exact_message;
 
 use super::containers;
-use super::forms::{Danger, FORMS, Form, SOURCE_EPOCH, Shape, Version};
+use super::effect::{Address, Effect};
+use super::forms::{Danger, FORMS, Form, Shape, Version};
 use super::network::{EthereumEpoch, Network, Slot};
 use super::request_error::{RequestError, shortened};
 use super::signing_root::{ForkVersion, SigningRoot, domain};
@@ -46,6 +47,7 @@ pub struct SlashableMessage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnslashableMessage {
     type_name: &'static str,
+    effect: Effect,
     signing_root: SigningRoot,
 }
 
@@ -80,6 +82,25 @@ impl<'a> Header<'a> {
         }
         read(body, PhantomData).map_err(RequestError::malformed)
     }
+
+    /// Each root that the client states must be the computed one.
+    fn check_root(&self, request: &SignRequest) -> Result<(), RequestError> {
+        let computed = *request.signing_root();
+        for Hex(given) in [&self.signing_root, &self.signing_root_in_camel_case].into_iter().flatten() {
+            if given != computed.as_bytes() {
+                return Err(RequestError::SigningRoot { given: Digest(*given), computed });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ForkInfo {
+    /// The same network, with one version for all epochs.
+    fn with_version(&self, ForkVersion(version): ForkVersion) -> Self {
+        let fork = Fork { previous_version: Hex(version), current_version: Hex(version), epoch: Number(0) };
+        Self { fork, genesis_validators_root: Hex(self.genesis_validators_root.0) }
+    }
 }
 
 impl Fork {
@@ -92,20 +113,34 @@ impl Fork {
 impl SignRequest {
     pub fn parse(body: &[u8], network: &Network) -> Result<Self, RequestError> {
         let header = Header::read(body)?;
-        let request = Message::new(body, network, &header)?.read()?;
-        let computed = *request.signing_root();
-        for Hex(given) in [header.signing_root, header.signing_root_in_camel_case].into_iter().flatten() {
-            if given != *computed.as_bytes() {
-                return Err(RequestError::SigningRoot { given: Digest(given), computed });
+        let message = Message::new(body, network, &header)?;
+        let request = message.read()?;
+        let Err(mismatch) = header.check_root(&request) else { return Ok(request) };
+
+        // Prysm states the fork of slot 0 for proposer preferences, but the root with the version of Gloas. A message
+        // that is new in Gloas has no earlier version, and cannot cause slashing.
+        if let (Shape::SinceGloas(_), Some(stated)) = (&message.form.shape, &header.fork_info) {
+            let gloas = stated.with_version(network.gloas_version());
+            let request = Message { fork_info: Some(&gloas), ..message }.read()?;
+            if header.check_root(&request).is_ok() {
+                return Ok(request);
             }
         }
-        Ok(request)
+        Err(mismatch)
     }
 
     pub fn signing_root(&self) -> &SigningRoot {
         match self {
             Self::Slashable(message) => &message.signing_root,
             Self::Unslashable(message) => &message.signing_root,
+        }
+    }
+
+    /// The request for a block has only its header, which shows no fee recipient.
+    pub fn effect(&self) -> Effect {
+        match self {
+            Self::Slashable(_) => Effect::None,
+            Self::Unslashable(message) => message.effect,
         }
     }
 }
@@ -166,8 +201,8 @@ struct MessageHash {
     root: Chunk,
     /// The value that determines the fork: a slot, an epoch or a version.
     moment: Option<Chunk>,
-    /// The epoch of the source, if this is an attestation.
-    source_epoch: Option<Chunk>,
+    /// The value that a check needs: the source of an attestation, or who gets the money.
+    checked: Option<Chunk>,
 }
 
 /// The fields that show the structure of an aggregate, and its fork.
@@ -191,8 +226,14 @@ struct Aggregate {
 
 impl<'a> Message<'a> {
     fn new(body: &'a [u8], network: &'a Network, header: &'a Header<'_>) -> Result<Self, RequestError> {
-        let form = FORMS.iter().find(|form| form.name.eq_ignore_ascii_case(&header.type_name));
-        let form = form.ok_or_else(|| RequestError::UnknownType { found: shortened(&header.type_name) })?;
+        let mut of_type = FORMS.iter().filter(|form| form.name.eq_ignore_ascii_case(&header.type_name));
+        let first = of_type
+            .next()
+            .ok_or_else(|| RequestError::UnknownType { found: shortened(&header.type_name) })?;
+        // Clients may put the message of one type into different fields.
+        let has_field =
+            |form: &&Form| read(body, Member { name: form.field, seed: PhantomData::<IgnoredAny> }).is_ok();
+        let form = of_type.find(has_field).unwrap_or(first);
         Ok(Self { body, network, form, fork_info: header.fork_info.as_ref() })
     }
 
@@ -204,27 +245,30 @@ impl<'a> Message<'a> {
                 self.hash(Some(inner), kind)?
             }
             Shape::Aggregate => self.hash_aggregate()?,
-            Shape::SinceGloas(kind) => {
-                let version = self.outline()?.version;
-                if !version.as_deref().is_some_and(|version| version.eq_ignore_ascii_case("GLOAS")) {
-                    return Err(self.unknown_version(version, "GLOAS"));
-                }
-                self.hash(Some("data"), kind)?
-            }
+            Shape::SinceGloas(kind) => self.hash(self.gloas_wrapper()?, kind)?,
         };
         let signing_root = SigningRoot::new(&hashed.root, &self.domain(hashed.moment)?);
         let payload = signing_root.digest();
+        let unslashable = |effect| {
+            Ok(SignRequest::Unslashable(UnslashableMessage {
+                type_name: self.form.name,
+                effect,
+                signing_root,
+            }))
+        };
         let (intent, epoch) = match self.form.danger {
-            Danger::None => {
-                let type_name = self.form.name;
-                return Ok(SignRequest::Unslashable(UnslashableMessage { type_name, signing_root }));
+            Danger::None => return unslashable(Effect::None),
+            Danger::Exit => return unslashable(Effect::Exit),
+            Danger::Deposit => {
+                return unslashable(Effect::Deposit { withdrawal_credentials: self.found(hashed.checked)? });
             }
+            Danger::Fees(_) => return unslashable(Effect::Fees { recipient: self.address(hashed.checked)? }),
             Danger::Block => {
                 let slot = self.number(hashed.moment)?;
                 (EthereumIntent::Block { slot, signing_root: payload }, self.network.epoch_of(Slot(slot)))
             }
             Danger::Attestation => {
-                let source_epoch = self.number(hashed.source_epoch)?;
+                let source_epoch = self.number(hashed.checked)?;
                 let target_epoch = self.number(hashed.moment)?;
                 let intent =
                     EthereumIntent::Attestation { source_epoch, target_epoch, signing_root: payload };
@@ -241,9 +285,9 @@ impl<'a> Message<'a> {
     /// Hashes the message as a value of this kind. The message is in the field of its form, or one level deeper, in
     /// `inner`.
     fn hash(&self, inner: Option<&'static str>, kind: &'static Kind) -> Result<MessageHash, RequestError> {
-        let source = if self.form.danger == Danger::Attestation { SOURCE_EPOCH } else { &[] };
-        let (root, [moment, source_epoch]) = self.leaves(inner, kind, [self.form.version.path(), source])?;
-        Ok(MessageHash { root, moment, source_epoch })
+        let wanted = [self.form.version.path(), self.form.danger.path()];
+        let (root, [moment, checked]) = self.leaves(inner, kind, wanted)?;
+        Ok(MessageHash { root, moment, checked })
     }
 
     /// Returns the root of the message, and the leaves of the wanted values.
@@ -277,6 +321,11 @@ impl<'a> Message<'a> {
         Ok(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
     }
 
+    fn address(&self, leaf: Option<Chunk>) -> Result<Address, RequestError> {
+        let leaf = self.found(leaf)?;
+        Ok(Address(std::array::from_fn(|index| leaf[index])))
+    }
+
     fn outline(&self) -> Result<Outline<'_>, RequestError> {
         let seed = Member { name: self.form.field, seed: PhantomData };
         read(self.body, seed).map_err(RequestError::malformed)
@@ -292,6 +341,17 @@ impl<'a> Message<'a> {
                 Ok((BLOCK_HEADER, &containers::BEACON_BLOCK_HEADER))
             }
             _ => Err(self.unknown_version(version, "one from PHASE0 to GLOAS in capitals")),
+        }
+    }
+
+    /// The field that has a message of Gloas. `None`: the client sends the message itself.
+    fn gloas_wrapper(&self) -> Result<Option<&'static str>, RequestError> {
+        match self.outline()? {
+            Outline { version: None, data: None, .. } => Ok(None),
+            Outline { version: Some(version), .. } if version.eq_ignore_ascii_case("GLOAS") => {
+                Ok(Some("data"))
+            }
+            Outline { version, .. } => Err(self.unknown_version(version, "GLOAS")),
         }
     }
 
