@@ -115,7 +115,8 @@ pub struct ProcessFacts {
     /// Seconds until a fork for which it is not prepared. Negative after the fork.
     pub fork_seconds: Option<i64>,
     pub witness_error: Option<String>,
-    pub signs_any_exit: bool,
+    pub refused_recipient: Option<String>,
+    pub has_wrong_settings: bool,
     pub unreadable: Option<Unreadable>,
 }
 
@@ -144,9 +145,11 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         Some(Problem::new(mild_urgency(left, None)?, Kind::ForkNear, signer, text))
     });
     let blind = facts.witness_error.iter().map(|text| Problem::of(Kind::BeaconsBlind, signer, text));
-    let exits = facts.signs_any_exit.then(|| {
-        let text = "any client can exit its validators: set voluntary_exits in [ethereum] to \"refuse\", or to \"allow\" to keep this";
-        Problem::of(Kind::AnyExit, signer, text)
+    let recipient =
+        facts.refused_recipient.iter().map(|text| Problem::of(Kind::FeeRecipientRefused, signer, text));
+    let settings = facts.has_wrong_settings.then(|| {
+        let text = "its changed settings have an error, so it keeps its old fee recipients, signs no exit, and would not start again: see its log";
+        Problem::of(Kind::SignerMisconfigured, signer, text)
     });
     let unreadable = facts.unreadable.iter().map(|Unreadable { example, costs_duties }| {
         let severity = if *costs_duties { Severity::Critical } else { Severity::Warning };
@@ -154,7 +157,9 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         Problem::new(severity, Kind::SignerCannotRead, signer, text)
     });
     mistakes
+        .chain(settings)
         .chain(unreadable)
+        .chain(recipient)
         .chain(load)
         .chain(certificate)
         .chain(token)
@@ -162,6 +167,5 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         .chain(advice)
         .chain(fork)
         .chain(blind)
-        .chain(exits)
         .collect()
 }

@@ -28,8 +28,10 @@ pub struct SignerReport {
     pub takes_no_lease: bool,
     /// Why the witness of its Ethereum keys cannot do what its settings ask.
     pub witness_error: Option<String>,
-    /// Any client can get a voluntary exit signed, and no setting says so.
-    pub signs_any_exit: bool,
+    /// An Ethereum client asks for a fee recipient that is not allowed. The text has both addresses.
+    pub refused_recipient: Option<String>,
+    /// The settings of an Ethereum signer have changed, and have an error.
+    pub has_wrong_settings: bool,
     /// Whether an Ethereum client asks for attestations at its usual pace. `None`: no pace is known.
     pub client_asks: Option<bool>,
     pub unreadable: Option<Unreadable>,

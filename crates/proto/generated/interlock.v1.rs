@@ -913,9 +913,6 @@ pub struct SignerReport {
     /// Why the witness of its Ethereum keys cannot do what its settings ask, for people.
     #[prost(string, optional, tag = "10")]
     pub witness_error: ::core::option::Option<::prost::alloc::string::String>,
-    /// Any client can get a voluntary exit signed, and no setting says so.
-    #[prost(bool, tag = "11")]
-    pub signs_any_exit: bool,
     /// Whether a validator client asks for attestations at its usual pace. Absent: no pace is known.
     #[prost(bool, optional, tag = "12")]
     pub client_asks: ::core::option::Option<bool>,
@@ -925,6 +922,12 @@ pub struct SignerReport {
     /// Blocks or attestations are among them.
     #[prost(bool, tag = "14")]
     pub unreadable_duty: bool,
+    /// A validator client asks for a fee recipient that is not allowed: both addresses, for people.
+    #[prost(string, optional, tag = "15")]
+    pub refused_recipient: ::core::option::Option<::prost::alloc::string::String>,
+    /// The settings of an Ethereum signer have changed, and have an error.
+    #[prost(bool, tag = "16")]
+    pub has_wrong_settings: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {

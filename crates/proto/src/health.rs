@@ -63,7 +63,8 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         fork_advice: report.fork.advice.clone(),
         fork_at: report.fork.at_unix_seconds,
         witness_error: report.witness_error.clone(),
-        signs_any_exit: report.signs_any_exit,
+        refused_recipient: report.refused_recipient.clone(),
+        has_wrong_settings: report.has_wrong_settings,
         client_asks: report.client_asks,
         unreadable_request: report.unreadable.as_ref().map(|it| it.example.clone()),
         unreadable_duty: report.unreadable.as_ref().is_some_and(|it| it.costs_duties),
@@ -82,7 +83,8 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
         load_error: wire.load_error.as_deref().map(one_line),
         version: wire.version.as_deref().map(one_line),
         witness_error: wire.witness_error.as_deref().map(one_line),
-        signs_any_exit: wire.signs_any_exit,
+        refused_recipient: wire.refused_recipient.as_deref().map(one_line),
+        has_wrong_settings: wire.has_wrong_settings,
         client_asks: wire.client_asks,
         unreadable: (wire.unreadable_request.as_deref())
             .map(|example| Unreadable { example: one_line(example), costs_duties: wire.unreadable_duty }),
@@ -175,7 +177,8 @@ mod tests {
         };
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
         let report = SignerReport {
-            signs_any_exit: true,
+            refused_recipient: Some("0x01 instead of 0x02".into()),
+            has_wrong_settings: true,
             client_asks: Some(false),
             unreadable: Some(Unreadable { example: "BLOCK_V2".into(), costs_duties: true }),
             witness_error: Some("blind".into()),

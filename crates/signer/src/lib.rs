@@ -23,10 +23,10 @@ pub use interlock_privval::Address;
 
 pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
-    AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, COSIGNER_PORT, ConfigError, CosignerConfig,
-    EthereumConfig, GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol,
-    Listen, LiveVotes, LocalAddress, Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken,
-    TezosConfig, Timing, TimingError, Undecided, VoluntaryExits, WitnessConfig,
+    Allowed, AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, COSIGNER_PORT, ConfigError,
+    CosignerConfig, EthereumConfig, GenericConfig, GoogleSecretsConfig, Hex, HttpsConfig, KEYS_MAX,
+    KeyConfig, KeyProtocol, Listen, LiveVotes, LocalAddress, Metrics, NODES_PER_KEY_MAX, NodeConfig, NotHex,
+    OnForeign, SignerConfig, Taken, TezosConfig, Timing, TimingError, Undecided, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
 pub use enroll::{
@@ -35,8 +35,8 @@ pub use enroll::{
 #[doc(hidden)]
 pub use ethereum::fuzzing;
 pub use ethereum::{
-    EnrolledKeys, EthereumError, EthereumSigner, Newest, NotGuarded, RefusedKey, check_start_ethereum,
-    enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on, read_validator_marks,
+    EnrolledKeys, EthereumError, EthereumSigner, Newest, NotGuarded, Permissions, RefusedKey,
+    check_start_ethereum, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on, read_validator_marks,
 };
 pub use health::WatermarkLost;
 pub use http_server::HttpsError;

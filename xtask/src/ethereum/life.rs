@@ -1,5 +1,5 @@
-//! Two stacks on a real beacon chain. Kills cost no finality, an exit pages no one, an outage and a slashing page once,
-//! and the report equals the count of the beacon node.
+//! Two stacks on a real beacon chain. Kills cost no finality, and an allowed exit pages no one. An outage, a refused
+//! fee recipient and a slashing page once, and the report equals the count of the beacon node.
 
 use std::io::Write as _;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::beacon_chain::{BeaconChain, Count, OURS};
-use super::prysm::{Prysm, remote_keys};
+use super::prysm::{FEE_RECIPIENT, Prysm, remote_keys};
 use super::stacks::{SIGNERS, Setup, start_signers};
 use crate::guard::{require, wait};
 use crate::pager::{Calls, Pager};
@@ -25,6 +25,7 @@ use crate::{Format, Outcome};
 const FIRST_EPOCH: u64 = 2;
 const EXITING: u64 = 0;
 const COPIED: u64 = 1;
+const REDIRECTED: u64 = 2;
 /// A key without a standing would be silent after 8 epochs.
 const SILENT_EPOCHS: u64 = 9;
 
@@ -46,6 +47,7 @@ pub(super) fn run(interlock: &Path, prysm: &Prysm, directory: &Path, output: For
     life.outage().map_err(|error| format!("outage: {error}"))?;
     life.end_exit().map_err(|error| format!("exit: {error}"))?;
     life.report().map_err(|error| format!("report: {error}"))?;
+    life.fee_recipient().map_err(|error| format!("fee recipient: {error}"))?;
     Ok(life.slashing().map_err(|error| format!("slashing: {error}"))?)
 }
 
@@ -70,7 +72,9 @@ impl Life {
             genesis_validators_root: &chain.genesis_validators_root,
             epoch: chain.epoch(),
             keys: OURS.map(InteropKey::of).map(|key| (key.private_key(), key.public_key())).collect(),
-            settings: &format!("[ethereum.witness]\nbeacon_nodes = {urls:?}\non_foreign = 'freeze'"),
+            settings: &format!(
+                "fee_recipients = ['{FEE_RECIPIENT}']\n[ethereum.witness]\nbeacon_nodes = {urls:?}\non_foreign = 'freeze'"
+            ),
         };
         let signers = start_signers(&mut cluster, directory, &setup)?;
 
@@ -132,12 +136,26 @@ impl Life {
         })
     }
 
+    /// Changes the `signer.toml` of a running signer.
+    fn edit_settings(&self, signer: &str, old: &str, new: &str) -> Outcome<()> {
+        let path = self.cluster.signer_config(signer)?;
+        Ok(std::fs::write(path, std::fs::read_to_string(path)?.replace(old, new))?)
+    }
+
     fn begin_exit(&self) -> Outcome<()> {
         let message = json!({"epoch": "1", "validator_index": EXITING.to_string()});
         let request =
             json!({"type": "VOLUNTARY_EXIT", "fork_info": self.fork_info()?, "voluntary_exit": message});
-        let path = format!("/api/v1/eth2/sign/{}", InteropKey::of(EXITING).public_key());
-        let signature = http::post(self.signers[0], &path, &request.to_string())?.body;
+        let key = InteropKey::of(EXITING).public_key();
+        let ask = || http::post(self.signers[0], &format!("/api/v1/eth2/sign/{key}"), &request.to_string());
+        require(ask()?.code() == 403, "an exit is signed by default")?;
+
+        self.edit_settings(SIGNERS[0], "[ethereum]", &format!("[ethereum]\nvoluntary_exits = ['{key}']"))?;
+        let signature = self.wait("the allowed exit", || {
+            let answer = ask()?;
+            require(answer.is_ok(), &answer.body)?;
+            Ok(answer.body)
+        })?;
         self.chain
             .post("v1/beacon/pool/voluntary_exits", &json!({"message": message, "signature": signature}))?;
         self.wait_for_standing(EXITING, "exiting")
@@ -227,6 +245,38 @@ impl Life {
         require(exits.count() == 1, "the exit is no event")
     }
 
+    /// One signer allows another address for one key than its client registers. The other stack is off, so that it
+    /// cannot hide a lost duty.
+    fn fee_recipient(&mut self) -> Outcome<()> {
+        let other = format!("0x{}", "22".repeat(20));
+        let list = self.cluster.signer_config(SIGNERS[0])?.with_file_name("recipients");
+        let allow = |address: &str| {
+            std::fs::write(&list, format!("{} {address}", InteropKey::of(REDIRECTED).public_key()))
+        };
+        allow(&other)?;
+        self.edit_settings(SIGNERS[0], "[ethereum]", &format!("[ethereum]\nfee_recipients_file = {list:?}"))?;
+        self.hold(Calls { pages: 1, ends: 1 }, self.chain.epoch() + 1)?;
+
+        // Prysm keeps the signature of a registration, so only a new process asks again.
+        self.clients.remove(0);
+        self.clients.insert(0, self.client_specs[0].start()?);
+        let open = Calls { pages: 2, ends: 1 };
+        self.wait("a page", || self.pager.require(open))?;
+        self.clients.truncate(1);
+        let first = self.chain.epoch() + 1;
+        self.hold(open, first + 4)?;
+        let count = self.chain.count(first..first + 2)?;
+        self.show("fee recipient refused", &json!({"pages": 1, "count": count}));
+        require(
+            count.attestations[0] > 0 && count.attestations[1] == 0 && count.proposals[1] == 0,
+            json!(count),
+        )?;
+
+        self.clients.push(self.client_specs[1].start()?);
+        allow(FEE_RECIPIENT)?;
+        self.wait("its end", || self.pager.require(Calls { pages: 2, ends: 2 }))
+    }
+
     /// A copy of a key signs two blocks for one slot.
     fn slashing(&mut self) -> Outcome<()> {
         require(self.chain.slashed()?.is_empty(), "a validator is slashed already")?;
@@ -245,7 +295,7 @@ impl Life {
         let slashing = json!({"signed_header_1": signed("01")?, "signed_header_2": signed("02")?});
         self.chain.post("v1/beacon/pool/proposer_slashings", &slashing)?;
 
-        let paged = Calls { pages: 2, ends: 1 };
+        let paged = Calls { pages: 3, ends: 2 };
         self.wait("a page", || self.pager.require(paged))?;
         self.wait("the freeze", || self.key(COPIED).and_then(|key| require(key["state"] == "frozen", key)))?;
         self.wait_for_standing(COPIED, "slashed")?;

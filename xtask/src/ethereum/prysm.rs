@@ -11,6 +11,7 @@ use crate::Outcome;
 
 /// The newest version whose modules can all be had.
 pub(super) const VERSION: &str = "v7.1.2";
+pub(super) const FEE_RECIPIENT: &str = "0x1111111111111111111111111111111111111111";
 const MODULE: &str = include_str!("../../prysm/go.mod");
 
 /// The folder with its programs.
@@ -44,7 +45,7 @@ impl Prysm {
         let common = [
             format!("datadir={}", home.display()),
             format!("chain-config-file={}", network.display()),
-            format!("suggested-fee-recipient=0x{}", "11".repeat(20)),
+            format!("suggested-fee-recipient={FEE_RECIPIENT}"),
             "accept-terms-of-use".to_owned(),
             "disable-monitoring".to_owned(),
         ];

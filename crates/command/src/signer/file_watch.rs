@@ -27,9 +27,21 @@ impl FileWatch {
         paths.push(config.state_dir.clone());
         paths.extend(config.chain_dir.as_ref().map(|chain_dir| directory.join(chain_dir)));
         paths.extend(config.keys.iter().flat_map(|key| key.place.files()));
+        Self::of(paths)
+    }
 
-        let judged = stamps(&paths);
-        Self { paths: paths.into(), seen: judged.clone(), judged }
+    pub(super) fn of(paths: Vec<PathBuf>) -> Self {
+        let mut watch = Self::default();
+        watch.add(paths);
+        watch
+    }
+
+    /// Also watches these files from now on.
+    pub(super) fn add(&mut self, paths: Vec<PathBuf>) {
+        let now = stamps(&paths);
+        self.judged.extend(&now);
+        self.seen.extend(now);
+        self.paths = self.paths.iter().cloned().chain(paths).collect();
     }
 
     /// Waits until files have changed, and then stayed the same for a while. It can be canceled.

@@ -5,6 +5,7 @@ pub mod chain_dir;
 mod doctor;
 mod file_watch;
 mod loaded;
+mod permissions;
 mod refused;
 
 use crate::config::location::ConfigKind;
@@ -154,9 +155,9 @@ pub(crate) async fn run_signer(
         logging::note(log_format, &format!("shutting down after {reason}"));
         ended
     };
+    // Before the start, so that no reload is lost.
+    let hangups = signal(SignalKind::hangup()).map_err(CommandError::Signals)?;
     if config.ethereum.is_none() {
-        // Before the start, so that no reload is lost.
-        let hangups = signal(SignalKind::hangup()).map_err(CommandError::Signals)?;
         let (loaded, mut signer) = Loaded::start(path, tap).await?;
         logging::note(
             log_format,
@@ -177,7 +178,7 @@ pub(crate) async fn run_signer(
         // Filters and searches of operators contain this target.
         tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
-    let ended = run(signer.channels().clone(), pin!(async { signer.lost().await.into() })).await;
+    let ended = run(signer.channels().clone(), pin!(permissions::follow(path, &signer, hangups))).await;
     signer.shutdown().await;
     ended
 }

@@ -40,7 +40,8 @@ fn certificates_tokens_and_forks() {
             fork: ForkReport::default(),
             fork_seconds,
             witness_error: None,
-            signs_any_exit: false,
+            refused_recipient: None,
+            has_wrong_settings: false,
             unreadable: None,
         }))
     };

@@ -53,7 +53,10 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         }
         StoreTooSmall => (SIGNERS, "a_key_store_is_too_small_for_a_large_block"),
         SharesMissing | TooFewShares => (SIGNERS, "the_cosigners_of_a_split_key_fail"),
-        AnyExit | ForkUnprepared | ForkEpochDiffers | BeaconsBlind | NoSigner => {
+        FeeRecipientRefused => {
+            (SIGNERS, "the_operator_of_a_running_signer_allows_an_exit_and_a_fee_recipient")
+        }
+        ForkUnprepared | ForkEpochDiffers | BeaconsBlind | NoSigner => {
             (SIGNERS, "the_beacon_nodes_of_a_signer_disagree_and_fail")
         }
         SignerCannotRead | Slashed => (SIGNERS, "a_client_of_another_fork_asks_and_a_validator_is_slashed"),

@@ -1,11 +1,11 @@
 //! `[ethereum]` of `signer.toml`: keys of Ethereum validators, and the server for their clients.
 
-use crate::config::{ConfigError, NODES_PER_KEY_MAX, OnForeign, SignerConfig};
+use crate::config::{Allowed, ConfigError, Hex, NODES_PER_KEY_MAX, OnForeign, SignerConfig};
 use interlock_core::Digest;
 use interlock_keystores::{
     AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, GoogleSecrets, KeyFolder, Passwords,
 };
-use interlock_messages::ethereum::{EthereumEpoch, Network};
+use interlock_messages::ethereum::{EthereumEpoch, Network, PUBLIC_KEY_BYTES};
 use interlock_witness::address::target_of;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -61,17 +61,16 @@ pub struct EthereumConfig {
     pub https: Option<HttpsConfig>,
     /// Looks for copies of the keys; absent: no beacon node is asked.
     pub witness: Option<BeaconWitnessConfig>,
-    /// Absent: they are allowed, unless there are `exit_clients`.
-    pub voluntary_exits: Option<VoluntaryExits>,
+    /// The public keys that may exit. Absent: none, unless there are `exit_clients`.
+    pub voluntary_exits: Option<Allowed<PUBLIC_KEY_BYTES>>,
     /// The only clients that get a voluntary exit, in the form of `known_clients`.
     pub exit_clients: Option<PathBuf>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum VoluntaryExits {
-    Allow,
-    Refuse,
+    /// The withdrawal credentials that a deposit may have.
+    pub deposits: Allowed<32>,
+    /// The fee recipients of each key that `fee_recipients_file` lacks. Absent: any address.
+    pub fee_recipients: Option<Vec<Hex<20>>>,
+    /// Each line has a public key and its fee recipients.
+    pub fee_recipients_file: Option<PathBuf>,
 }
 
 /// `[ethereum.witness]`.
@@ -150,6 +149,9 @@ impl Default for EthereumConfig {
             witness: None,
             voluntary_exits: None,
             exit_clients: None,
+            deposits: Allowed::None,
+            fee_recipients: None,
+            fee_recipients_file: None,
         }
     }
 }
@@ -191,9 +193,6 @@ impl EthereumConfig {
         if self.idle_timeout_s == 0 {
             return Err(wrong("idle_timeout_s is 0: give 1 or more"));
         }
-        if self.exit_clients.is_some() && self.voluntary_exits.is_some() {
-            return Err(wrong("use either voluntary_exits or exit_clients"));
-        }
         if self.exit_clients.is_some() && self.https.as_ref().is_none_or(|https| https.any_client) {
             return Err(wrong(
                 "exit_clients needs https with known_clients or client_ca, to tell the clients apart",
@@ -205,8 +204,8 @@ impl EthereumConfig {
 
     pub(crate) fn resolve_paths(&mut self, directory: &Path) {
         let folders = [&mut self.key_configurations, &mut self.keystores, &mut self.passwords];
-        for path in folders.into_iter().chain([&mut self.validator_client, &mut self.exit_clients]).flatten()
-        {
+        let others = [&mut self.validator_client, &mut self.exit_clients, &mut self.fee_recipients_file];
+        for path in folders.into_iter().chain(others).flatten() {
             *path = directory.join(&*path);
         }
         let aws = self.aws_secrets.iter_mut().map(|aws| &mut aws.credentials_file);
@@ -251,9 +250,7 @@ impl EthereumConfig {
         let root = self.genesis_validators_root.as_deref().ok_or_else(|| {
             wrong("a network from a file needs genesis_validators_root, which `/eth/v1/beacon/genesis` of a beacon node shows")
         })?;
-        let mut bytes = [0; 32];
-        hex::decode_to_slice(root.strip_prefix("0x").unwrap_or(root), &mut bytes)
-            .map_err(|_| wrong("genesis_validators_root is not 64 hex digits"))?;
+        let Hex(bytes) = root.parse().map_err(|_| wrong("genesis_validators_root is not 64 hex digits"))?;
         Network::from_config(&text, Digest(bytes))
             .map_err(|error| wrong(format!("{}: {error}", self.network)))
     }

@@ -3,6 +3,7 @@
 //! The signer's name is no setting. It comes only from the certificate, so no file can claim the name of another
 //! signer.
 
+mod allowed;
 mod cosigners;
 mod ethereum;
 mod generic;
@@ -11,8 +12,9 @@ mod taken;
 mod tezos;
 mod witness;
 
+pub use allowed::{Allowed, Hex, NotHex};
 pub use cosigners::{COSIGNER_PORT, CosignerConfig};
-pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig, VoluntaryExits};
+pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig};
 pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,

@@ -1,17 +1,17 @@
 //! The answers of a running signer to validator clients and key managers.
 
 use super::client::ClientWatch;
+use super::effects::{Effects, not_active};
 use super::keys::{Keys, LoadedKey};
 use super::manager::Manager;
 use super::web3signer::answer::{self, Check};
 use super::web3signer::key_manager::{self, ImportRequest};
 use super::web3signer::{Route, route};
 use super::witness::Witness;
-use crate::config::{EthereumConfig, VoluntaryExits};
-use crate::http_server::{Handler, HttpRequest, HttpsError, Rejected, Reply, fingerprints};
+use crate::config::EthereumConfig;
+use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::sign::{Refused, SignatureLog};
 use axum::http::StatusCode;
-use interlock_client::Refusal;
 use interlock_core::{Intent, KeyId, Position, Rule};
 use interlock_disk::Disk;
 use interlock_gate::Key;
@@ -21,7 +21,6 @@ use interlock_messages::ethereum::{
 };
 use interlock_telemetry::metrics::Counter;
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -29,8 +28,6 @@ use time::format_description::well_known::Rfc3339;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Types that need no approval, but cannot be taken back. They are not urgent, so they wait for the state of their key.
-const FINAL_TYPES: [&str; 2] = ["VOLUNTARY_EXIT", "DEPOSIT"];
 /// Types that each loaded key signs, whatever its state. Clients ask for them in batches, and after one refusal they
 /// drop the work of the other keys too. None of them can cause slashing, or makes a validator live.
 const BATCHED_TYPES: [&str; 3] =
@@ -59,8 +56,7 @@ pub(crate) struct Api {
     manager: Option<Arc<Manager>>,
     /// Records each signed block and attestation before the answer is sent.
     signature_log: Option<Arc<SignatureLog>>,
-    /// The certificates that get a voluntary exit. `None`: any client does.
-    exit_clients: Option<BTreeSet<[u8; 32]>>,
+    effects: Arc<Effects>,
 }
 
 impl Handler for Api {
@@ -108,42 +104,17 @@ impl Handler for Api {
 impl Api {
     pub(super) fn new(
         keys: Arc<Keys>,
+        effects: Arc<Effects>,
         disk: Arc<dyn Disk>,
         config: &EthereumConfig,
         signature_log: Option<Arc<SignatureLog>>,
         witness: Option<Arc<Witness>>,
         network: watch::Receiver<Network>,
-    ) -> Result<Self, HttpsError> {
-        let named = config.exit_clients.as_deref().map(fingerprints).transpose()?;
-        let is_unset = named.is_none() && config.voluntary_exits.is_none();
-        keys.standing.reporter.sender().send_modify(|report| report.signs_any_exit = is_unset);
-        let exit_clients =
-            named.or_else(|| (config.voluntary_exits == Some(VoluntaryExits::Refuse)).then(BTreeSet::new));
-
+    ) -> Self {
         let folder = config.key_configurations.clone().filter(|_| config.key_manager);
         let manager = folder.map(|folder| Arc::new(Manager::new(Arc::clone(&keys), disk, folder)));
         let client = Arc::new(ClientWatch::new(&keys.shared_signer.network));
-        Ok(Self {
-            keys,
-            counts: Counts::default(),
-            witness,
-            client,
-            network,
-            manager,
-            signature_log,
-            exit_clients,
-        })
-    }
-
-    /// Logs each request for a voluntary exit, because it cannot be taken back. Returns whether it is refused.
-    fn refuses_exit(&self, key: &str, request: &SignRequest, client: Option<[u8; 32]>) -> bool {
-        if !is_one_of(request, &["VOLUNTARY_EXIT"]) {
-            return false;
-        }
-        let allowed =
-            self.exit_clients.as_ref().is_none_or(|named| client.is_some_and(|it| named.contains(&it)));
-        tracing::warn!(key, client = client.map(hex::encode), allowed, "voluntary exit requested");
-        !allowed
+        Self { keys, counts: Counts::default(), witness, client, network, manager, signature_log, effects }
     }
 
     /// The checks have the same order as in Web3Signer: the body comes before the key.
@@ -151,7 +122,8 @@ impl Api {
         let since = Instant::now();
         let signer = &self.keys.shared_signer;
         let parsed = SignRequest::parse(&http_request.body, &self.network.borrow());
-        if self.key(identifier).is_some() {
+        let key = self.key(identifier);
+        if key.is_some() {
             self.client.add(&http_request.body, &parsed);
         }
         let request = match parsed {
@@ -163,23 +135,13 @@ impl Api {
                 return answer::malformed(&error);
             }
         };
-        if self.refuses_exit(identifier, &request, http_request.client) {
-            return answer::error(
-                StatusCode::FORBIDDEN,
-                "this client gets no voluntary exit: see voluntary_exits and exit_clients",
-            );
+        let Some(key) = key else { return self.missing_key() };
+        if let Err(forbidden) = self.effects.check(&key.shared.key, request.effect(), http_request.client) {
+            return answer::error(StatusCode::FORBIDDEN, &forbidden.to_string());
         }
-        if is_one_of(&request, &FINAL_TYPES)
-            && let Some(key) = self.key(identifier)
-        {
-            self.keys.standing.wait_for_state(key.shared.key.id()).await;
-        }
-        let waits = self.wait_refusal(identifier, &request).await;
+        let waits = self.wait_refusal(key.shared.key.id(), &request).await;
         // The key can be removed during the wait.
-        let Some(key) = self.key(identifier) else {
-            self.counts.missing_key.add_one();
-            return answer::error(StatusCode::NOT_FOUND, "this signer does not have the key");
-        };
+        let Some(key) = self.key(identifier) else { return self.missing_key() };
         let signed = match request {
             SignRequest::Slashable(message) => {
                 let signed = match waits {
@@ -195,18 +157,14 @@ impl Api {
                 counted.add_one();
                 signed
             }
-            SignRequest::Unslashable(message) if BATCHED_TYPES.contains(&message.type_name()) => {
+            SignRequest::Unslashable(message) if is_batched(&request) => {
                 signer.sign_unslashable(&key.shared, message).await
             }
             SignRequest::Unslashable(_) if let Some(refused) = waits => Err(refused),
             SignRequest::Unslashable(message) if self.keys.standing.is_active(key.shared.key.id()) => {
                 signer.sign_unslashable(&key.shared, message).await
             }
-            SignRequest::Unslashable(_) => {
-                let rule = Rule::KeyActive;
-                let message = format!("{rule}: the key is not active in the guard cluster");
-                Err(Refused::Denied(Refusal { rule: rule.number(), message }))
-            }
+            SignRequest::Unslashable(_) => Err(not_active()),
         };
         signer.metrics.decided(&signed, since.elapsed());
         match signed {
@@ -218,11 +176,18 @@ impl Api {
         }
     }
 
-    /// A waiting key signs no message that can make its validator live. Otherwise the wait would never end.
-    async fn wait_refusal(&self, identifier: &str, request: &SignRequest) -> Option<Refused> {
-        let is_free = is_one_of(request, &FINAL_TYPES) || is_one_of(request, &BATCHED_TYPES);
-        let witness = self.witness.as_ref().filter(|_| !is_free)?;
-        let key = self.key(identifier)?.shared.key.id();
+    fn missing_key(&self) -> Reply {
+        self.counts.missing_key.add_one();
+        answer::error(StatusCode::NOT_FOUND, "this signer does not have the key")
+    }
+
+    /// The checks that can take time. A waiting key signs no message that can make its validator live. Otherwise the
+    /// wait would never end.
+    async fn wait_refusal(&self, key: KeyId, request: &SignRequest) -> Option<Refused> {
+        if request.effect().is_final() {
+            return self.effects.confirm_active(key).await.err();
+        }
+        let witness = self.witness.as_ref().filter(|_| !is_batched(request))?;
         // The refusal of a stopped key must name its state.
         if !self.keys.standing.is_active(key) {
             return None;
@@ -298,9 +263,8 @@ impl Api {
     }
 }
 
-/// Whether the request needs no approval, and has one of these types.
-fn is_one_of(request: &SignRequest, types: &[&str]) -> bool {
-    matches!(request, SignRequest::Unslashable(message) if types.contains(&message.type_name()))
+fn is_batched(request: &SignRequest) -> bool {
+    matches!(request, SignRequest::Unslashable(message) if BATCHED_TYPES.contains(&message.type_name()))
 }
 
 /// Runs a change in its own task, so that it completes even if the client hangs up. Otherwise, files could remain of a

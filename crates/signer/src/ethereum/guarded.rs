@@ -124,7 +124,11 @@ pub(super) async fn read_cluster(leader: &LeaderClient) -> Result<ClusterId, Get
     }
 }
 
-async fn read_one(leader: &LeaderClient, signer: &SignerId, key: KeyId) -> Result<Guarded, NotGuarded> {
+pub(super) async fn read_one(
+    leader: &LeaderClient,
+    signer: &SignerId,
+    key: KeyId,
+) -> Result<Guarded, NotGuarded> {
     let read = get_key(leader, &KeySelector::Id(key), read_limits()).await;
     let (cluster, wire) = read.map_err(|error| match error {
         GetKeyError::Refused { is_key_missing: true, .. } => NotGuarded::Unknown,

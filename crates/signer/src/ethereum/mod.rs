@@ -5,6 +5,7 @@
 mod absent;
 mod api;
 mod client;
+mod effects;
 mod enroll;
 mod fork;
 pub(crate) mod guarded;
@@ -12,6 +13,7 @@ mod keys;
 mod load;
 mod manager;
 mod page;
+mod permissions;
 mod standing;
 mod web3signer;
 mod witness;
@@ -19,6 +21,7 @@ mod witness;
 pub use enroll::{EnrolledKeys, RefusedKey, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on};
 pub use guarded::{Newest, NotGuarded};
 pub use interlock_gate::watermark::validators::read as read_validator_marks;
+pub use permissions::Permissions;
 pub use witness::fuzzing;
 
 use crate::config::{ConfigError, HttpsConfig, SignerConfig};
@@ -27,6 +30,7 @@ use crate::open::{StartError, StateDirError, check_process};
 use crate::run::{LocalState, Process};
 use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLogError, Times};
 use api::Api;
+use effects::Effects;
 use interlock_client::{Channels, ChannelsError};
 use interlock_core::{ClusterId, Digest, Holder, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
@@ -115,6 +119,7 @@ impl From<MarksError> for EthereumError {
 #[derive(Debug)]
 pub struct EthereumSigner {
     keys: Arc<Keys>,
+    effects: Arc<Effects>,
     address: SocketAddr,
     server: JoinSet<()>,
     process: Process,
@@ -124,6 +129,7 @@ pub struct EthereumSigner {
 /// runtime.
 pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> {
     let ethereum = config.check_ethereum()?;
+    Permissions::load(ethereum)?;
     check_process(config)?;
     Ok(ethereum.https.iter().try_for_each(|https| https.load().map(drop))?)
 }
@@ -161,6 +167,7 @@ impl EthereumSigner {
         signature_log: Option<&Path>,
     ) -> Result<Self, EthereumError> {
         let ethereum = config.check_ethereum()?;
+        let permissions = Permissions::load(ethereum)?;
         let local = LocalState::open(&*disk, config)?;
         let https = ethereum.https.as_ref().map(HttpsConfig::load).transpose()?;
         let network = ethereum.network()?;
@@ -190,14 +197,17 @@ impl EthereumSigner {
         let start_witness = |config| Witness::start(&keys, config, schedule.clone(), &mut process.background);
         let witness = ethereum.witness.clone().map(start_witness);
         let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
+        let effects = Arc::new(Effects::new(Arc::clone(&keys), permissions));
+        process.background.spawn(Arc::clone(&effects).report());
         let api = Arc::new(Api::new(
             Arc::clone(&keys),
+            Arc::clone(&effects),
             disk,
             ethereum,
             process.signature_log.clone(),
             witness,
             schedule,
-        )?);
+        ));
         let (listener, address) = listen(ethereum.listen).await?;
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), ethereum.allowed_origins.clone());
         let server = Server { https, hosts, origins, idle: Duration::from_secs(ethereum.idle_timeout_s) };
@@ -210,7 +220,7 @@ impl EthereumSigner {
             holder = %process.me, %cluster, keys = keys.key_map().len(), network = network.name(), %address,
             "Ethereum signer starts"
         );
-        Ok(Self { keys, address, server, process })
+        Ok(Self { keys, effects, address, server, process })
     }
 
     /// This process as the guard cluster knows it.
@@ -230,6 +240,16 @@ impl EthereumSigner {
 
     pub fn key_count(&self) -> usize {
         self.keys.key_map().len()
+    }
+
+    /// Replaces the allowed exits, deposits and fee recipients.
+    pub fn set_permissions(&self, permissions: Permissions) {
+        self.effects.set_permissions(permissions);
+    }
+
+    /// Call this if changed settings cannot be read. No exit or deposit is signed until new permissions are set.
+    pub fn mark_permissions_outdated(&self) {
+        self.effects.mark_permissions_outdated();
     }
 
     /// Waits until a write to the local watermarks fails. Then nothing is signed any more, until this process restarts.

@@ -13,14 +13,7 @@ use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
-
-/// Longest wait for the state of a key. The client with the shortest timeout gives up after 3 s.
-const STATE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a waiting request looks for the state. It cannot wait on one session, because a reload replaces them.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// The sessions with the guard nodes. They start again after each change of the keys.
 #[derive(Debug)]
@@ -128,20 +121,6 @@ impl Standing {
     pub(crate) fn described_at(&self, key: KeyId) -> Option<u64> {
         let view = self.running.lock().as_ref()?.sessions.view(key)?;
         view.borrow().as_ref().map(|view| view.log_index)
-    }
-
-    /// Waits until a guard node has described the key, or [`STATE_TIMEOUT`] has passed.
-    pub(crate) async fn wait_for_state(&self, key: KeyId) {
-        let deadline = Instant::now() + STATE_TIMEOUT;
-        while self.lacks_state(key) && Instant::now() < deadline {
-            sleep(LOOK_AGAIN).await;
-        }
-    }
-
-    /// Whether the key counts as active only because the present sessions have not described it yet.
-    fn lacks_state(&self, key: KeyId) -> bool {
-        let view = self.running.lock().as_ref().and_then(|run| run.sessions.view(key));
-        view.is_some_and(|view| view.borrow().is_none()) && self.is_active(key)
     }
 
     /// The guard nodes that have a session with this signer.

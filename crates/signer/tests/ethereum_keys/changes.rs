@@ -1,6 +1,6 @@
 //! Changes by operators and key managers, and what the oracle expects of them.
 
-use super::client::{Answer, history, keystore, manage, read_history, sign_exit};
+use super::client::{Answer, history, keystore, manage, read_history, sign_reveal};
 use super::oracle::{Message, Reached};
 use super::signing::Asked;
 use super::world::{Account, MANAGED, World};
@@ -34,12 +34,12 @@ impl World {
         for signer in (0..2).filter(|signer| self.has(*signer, account)).collect::<Vec<_>>() {
             let (address, key) = (self.hosts[signer].address(), &self.accounts[account].public_key);
             let heard = async {
-                while (sign_exit(address, key).await == Answer::Signed) == is_frozen {
+                while (sign_reveal(address, key).await == Answer::Signed) == is_frozen {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
             };
             let heard = tokio::time::timeout(PATIENCE, heard).await;
-            assert!(heard.is_ok(), "key {account} frozen: {is_frozen}, and exits are signed as before");
+            assert!(heard.is_ok(), "key {account} frozen: {is_frozen}, and the signer answers as before");
         }
     }
 

@@ -65,13 +65,11 @@ async fn ask_to_sign(address: SocketAddr, key: &str, request: &Value, patience: 
     }
 }
 
-/// Asks for a voluntary exit. It cannot cause slashing, but it cannot be taken back. It needs no approval.
-pub async fn sign_exit(address: SocketAddr, key: &str) -> Answer {
-    let exit = json!({
-        "type": "VOLUNTARY_EXIT", "fork_info": fork_info(),
-        "voluntary_exit": {"epoch": "411392", "validator_index": "7"},
-    });
-    ask_to_sign(address, key, &exit, PATIENCE).await
+/// Asks for a message that needs no guard node, so the answer shows what the signer knows of the key.
+pub async fn sign_reveal(address: SocketAddr, key: &str) -> Answer {
+    let reveal =
+        json!({"type": "RANDAO_REVEAL", "fork_info": fork_info(), "randao_reveal": {"epoch": "411392"}});
+    ask_to_sign(address, key, &reveal, PATIENCE).await
 }
 
 fn root(byte: u8) -> String {

@@ -171,12 +171,7 @@ fn the_cosigners_of_a_split_key_fail() {
 fn the_beacon_nodes_of_a_signer_disagree_and_fail() {
     let mut world = World::with_key(Kind::Ethereum, 1);
     world.add_machine(ALPHA);
-    world.ends(&[Problem::AnyExit], |world| {
-        let refusing = "[ethereum]\nvoluntary_exits = 'refuse'";
-        world.edit("alpha/signer.toml", |text| text.replace("[ethereum]", refusing));
-        world.restart_machine(ALPHA);
-        world.sign_next();
-    });
+    world.sign_next();
 
     // An epoch of this network takes a second.
     let epoch = epoch_now() + 100 * DAY_SECONDS;
@@ -191,6 +186,45 @@ fn the_beacon_nodes_of_a_signer_disagree_and_fail() {
     });
 
     world.raises(&[Problem::NoSigner], |world| world.machines[ALPHA].kill());
+}
+
+#[test]
+fn the_operator_of_a_running_signer_allows_an_exit_and_a_fee_recipient() {
+    let mut world = World::with_key(Kind::Ethereum, 1);
+    world.add_machine(ALPHA);
+    world.sign_next();
+    let (key, [ours, other]) =
+        (public_hex(Kind::Ethereum), ["11", "22"].map(|byte| format!("0x{}", byte.repeat(20))));
+    let ask = |world: &World, request: &Value| {
+        http::post(world.machines[ALPHA].address, &sign_path(&key), &request.to_string()).unwrap()
+    };
+    let set = |world: &mut World, old: &str, new: &str| {
+        world.edit("alpha/signer.toml", |text| text.replace(old, new))
+    };
+
+    // The refusal has the very line that allows the exit.
+    let fork_info = &Block { slot: 1, proposer: 0, parent: 1 }.request(GENESIS_ROOT)["fork_info"];
+    let exit = json!({"type": "VOLUNTARY_EXIT", "fork_info": fork_info, "voluntary_exit": {"epoch": "1", "validator_index": "0"}});
+    let refusal: Value = serde_json::from_str(&ask(&world, &exit).body).unwrap();
+    let (_, advice) = refusal["error"].as_str().unwrap().split_once(" set ").unwrap();
+    let (line, _) = advice.split_once(" in [ethereum]").unwrap();
+    set(&mut world, "[ethereum]", &format!("[ethereum]\n{line}\nfee_recipients_file = 'recipients'"));
+    world.raises(&[Problem::SignerMisconfigured], |world| assert_eq!(ask(world, &exit).code(), 403));
+
+    let list = world.files.home.join("alpha/recipients");
+    world.ends(&[Problem::SignerMisconfigured], |_| std::fs::write(&list, format!("{key} {ours}")).unwrap());
+    assert_eq!(ask(&world, &exit).code(), 200);
+
+    let message = json!({"fee_recipient": other, "gas_limit": "60000000", "timestamp": "1", "pubkey": key});
+    let registration = json!({"type": "VALIDATOR_REGISTRATION", "validator_registration": message});
+    world.raises(&[Problem::FeeRecipientRefused], |world| assert_eq!(ask(world, &registration).code(), 403));
+    let status = String::from_utf8(world.run("status").stdout).unwrap();
+    assert!(status.contains(&format!("{other} instead of {ours}")), "{status}");
+
+    world.ends(&[Problem::FeeRecipientRefused], |_| {
+        std::fs::write(&list, format!("{key} {ours} {other}")).unwrap()
+    });
+    assert_eq!(ask(&world, &registration).code(), 200);
 }
 
 #[test]

@@ -114,13 +114,7 @@ async fn a_frozen_key_signs_no_exit_either() {
         (Some(world.key(0)), 200)
     );
     world.guard.freeze(world.key_id(0));
-    // The signer learns of the freeze a moment later.
-    let refused = async {
-        while sign(&signer, world.key(0), &exit["request"]).await.0 != 412 {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, refused).await.expect("it signs on");
+    assert_eq!(sign(&signer, world.key(0), &exit["request"]).await.0, 412);
 }
 
 /// The next client of the key relies on this history. A guard cluster on older disks knows less than this signer.

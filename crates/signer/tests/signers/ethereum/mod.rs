@@ -8,6 +8,7 @@ mod health;
 mod imports;
 mod kept;
 mod key_manager;
+mod permissions;
 mod reloads;
 mod server;
 mod shares;
@@ -81,7 +82,8 @@ impl World {
         let [ca, cert, key] = [&tls.ca, &tls.cert, &tls.key].map(|path| path.display());
         let mut text = format!(
             "state_dir = 'state-{signer}'\n[tls]\nca = '{ca}'\ncert = '{cert}'\nkey = '{key}'\n\
-             [ethereum]\nlisten = '127.0.0.1:0'\nkey_configurations = 'keys'\nkey_manager = true\n"
+             [ethereum]\nlisten = '127.0.0.1:0'\nkey_configurations = 'keys'\nkey_manager = true\n\
+             voluntary_exits = 'allow'\ndeposits = 'allow'\n"
         );
         for guard in &self.guard.endpoints {
             text.push_str(&format!("[[guard]]\nid = {}\naddress = '{}'\n", guard.id, guard.address));

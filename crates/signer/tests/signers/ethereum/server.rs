@@ -5,7 +5,7 @@ use super::*;
 use interlock_client::fake_guard::Pki;
 use interlock_messages::ethereum::REQUEST_MAX_BYTES;
 use interlock_proto::Identity;
-use interlock_signer::{HttpsConfig, VoluntaryExits, check_start_ethereum};
+use interlock_signer::{Allowed, HttpsConfig, check_start_ethereum};
 use std::sync::Arc;
 use tokio::io::AsyncRead;
 use tokio_rustls::TlsConnector;
@@ -306,15 +306,15 @@ async fn a_voluntary_exit_is_signed_only_for_the_clients_that_may_ask() {
     ethereum(&mut config).https =
         Some(HttpsConfig { client_ca: Some(world.path("ca.pem")), any_client: false, ..https(&world, &pki) });
     let what = format!("POST /api/v1/eth2/sign/{}", world.key(0));
-    let exit = request(&what, "Host: localhost", &super::stopped::exit_request(&world).to_string());
+    let exit = request(&what, "Host: localhost", &world.request("VOLUNTARY_EXIT").to_string());
 
     for (voluntary_exits, named, statuses) in [
-        (None, None, ["200", "200"]),
-        (Some(VoluntaryExits::Allow), None, ["200", "200"]),
-        (Some(VoluntaryExits::Refuse), None, ["403", "403"]),
+        (None, None, ["403", "403"]),
+        (Some(Allowed::All), None, ["200", "200"]),
+        (Some(Allowed::None), None, ["403", "403"]),
         (None, Some(world.path("named")), ["200", "403"]),
     ] {
-        ethereum(&mut config).voluntary_exits = voluntary_exits;
+        ethereum(&mut config).voluntary_exits = voluntary_exits.clone();
         ethereum(&mut config).exit_clients = named;
         let signer = start(&config).await;
         for ((certificate, key), status) in clients.iter().zip(statuses) {

@@ -222,12 +222,12 @@ async fn harmless_messages_need_no_guard_cluster_but_a_key_that_was_not_stopped(
     (1..=3).for_each(|node| world.guard.set_up(node, false));
     let (signer, requests) = (start(&config).await, harmless(&world));
     for request in &requests {
-        let (kind, since) = (request["type"].as_str().unwrap(), Instant::now());
-        // Messages that cannot be taken back wait for a guard node first. Duties do not.
+        let kind = request["type"].as_str().unwrap();
+        // Messages that cannot be taken back need the leader. Duties do not.
         let is_final = ["VOLUNTARY_EXIT", "DEPOSIT"].contains(&kind);
         let asking = status_of(&signer, 0, request);
         let status = if is_final { hurry(asking).await } else { at_one_instant(asking).await };
-        assert_eq!((status, since.elapsed() >= Duration::from_secs(2)), (200, is_final), "{kind}");
+        assert_eq!(status, if is_final { 500 } else { 200 }, "{kind}");
     }
     world.guard.freeze(id(0));
     (1..=3).for_each(|node| world.guard.set_up(node, true));

@@ -7,21 +7,18 @@ use super::*;
 use crate::states::{lift_quarantine, one_in_each_state};
 use interlock_signer::NotGuarded;
 
-/// Asks for a voluntary exit, which needs no approval. Returns the status.
+/// Asks for a message that needs no guard node, so the answer shows what the signer knows. Returns the status.
+async fn reveal(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
+    status_of(signer, number, world.request("RANDAO_REVEAL")).await
+}
+
 async fn exit(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
-    status_of(signer, number, exit_request(world)).await
+    status_of(signer, number, world.request("VOLUNTARY_EXIT")).await
 }
 
-pub(super) fn exit_request(world: &World) -> &Value {
-    let is_exit = |vector: &&Value| {
-        vector["request"]["type"] == "VOLUNTARY_EXIT" && vector["name"].as_str().unwrap().contains("mainnet")
-    };
-    &world.vectors.iter().find(is_exit).unwrap()["request"]
-}
-
-async fn wait_for_exit(world: &World, signer: &EthereumSigner, number: usize, status: u16) {
+async fn wait_for_reveal(world: &World, signer: &EthereumSigner, number: usize, status: u16) {
     let answered = async {
-        while exit(world, signer, number).await != status {
+        while reveal(world, signer, number).await != status {
             sleep(Duration::from_millis(20)).await;
         }
     };
@@ -33,7 +30,7 @@ fn set_reachable(world: &World, is_up: bool) {
 }
 
 #[tokio::test]
-async fn a_frozen_key_signs_no_exit_after_a_reload_until_it_is_unfrozen() {
+async fn a_frozen_key_signs_nothing_after_a_reload_until_it_is_unfrozen() {
     let world = World::new().await;
     let signer = start(&world.enrolled().await).await;
     let save = || {
@@ -47,11 +44,11 @@ async fn a_frozen_key_signs_no_exit_after_a_reload_until_it_is_unfrozen() {
     let older = save();
     world.guard.freeze(id(2));
     world.guard.freeze(id(0));
-    wait_for_exit(&world, &signer, 0, 412).await;
+    wait_for_reveal(&world, &signer, 0, 412).await;
     set_reachable(&world, false);
     for _ in 0..2 {
         assert_eq!(reload(&signer).await["status"], "completed");
-        assert_eq!((exit(&world, &signer, 0).await, hurry(exit(&world, &signer, 1)).await), (412, 200));
+        assert_eq!((reveal(&world, &signer, 0).await, reveal(&world, &signer, 1).await), (412, 200));
     }
 
     // The first nodes that answer are behind. The second key shows when their updates have arrived.
@@ -59,17 +56,17 @@ async fn a_frozen_key_signs_no_exit_after_a_reload_until_it_is_unfrozen() {
     restore(older);
     world.guard.freeze(id(1));
     set_reachable(&world, true);
-    wait_for_exit(&world, &signer, 1, 412).await;
-    assert_eq!(exit(&world, &signer, 0).await, 412);
+    wait_for_reveal(&world, &signer, 1, 412).await;
+    assert_eq!(reveal(&world, &signer, 0).await, 412);
     reload(&signer).await;
-    assert_eq!(exit(&world, &signer, 0).await, 412);
+    assert_eq!(reveal(&world, &signer, 0).await, 412);
 
     restore(newer);
     world.guard.unfreeze(id(0));
-    wait_for_exit(&world, &signer, 0, 200).await;
+    wait_for_reveal(&world, &signer, 0, 200).await;
     set_reachable(&world, false);
     reload(&signer).await;
-    assert_eq!(hurry(exit(&world, &signer, 0)).await, 200);
+    assert_eq!(reveal(&world, &signer, 0).await, 200);
 }
 
 #[tokio::test]
@@ -92,11 +89,11 @@ async fn the_copy_of_a_deleted_key_signs_nothing_while_the_key_is_frozen() {
     assert_eq!(import(&signer, KEYS).await["status"], "imported");
     world.write_client_key(KEYS);
     world.guard.freeze(id(KEYS));
-    wait_for_exit(&world, &signer, KEYS, 412).await;
+    wait_for_reveal(&world, &signer, KEYS, 412).await;
     assert_eq!(delete(&signer, KEYS).await.0["status"], "deleted");
     set_reachable(&world, false);
     reload(&signer).await;
-    assert_eq!(exit(&world, &signer, KEYS).await, 412);
+    assert_eq!(reveal(&world, &signer, KEYS).await, 412);
     set_reachable(&world, true);
     let refused = async { while status_of(&signer, KEYS, &attestation(EPOCH, 1)).await == 500 {} };
     timeout(PATIENCE, refused).await.expect("the guard cluster does not answer");
@@ -110,7 +107,8 @@ async fn in_each_state_but_active_a_key_signs_neither_an_exit_nor_a_vote() {
     one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
     let signer = start(&config).await;
     for (number, status) in [200, 412, 412, 412, 412].into_iter().enumerate().rev() {
-        wait_for_exit(&world, &signer, number, status).await;
+        assert_eq!(exit(&world, &signer, number).await, status, "key {number}");
+        wait_for_reveal(&world, &signer, number, status).await;
         assert_eq!(status_of(&signer, number, &attestation(EPOCH, 1)).await, status, "key {number}");
     }
 }
@@ -125,7 +123,7 @@ async fn in_each_state_but_active_a_key_signs_only_what_clients_need_for_their_o
     let signer = start(&config).await;
 
     for number in 1..KEYS {
-        wait_for_exit(&world, &signer, number, 412).await;
+        wait_for_reveal(&world, &signer, number, 412).await;
         let signed = signed_types(&world, &signer, number).await;
         assert_eq!(
             signed,

@@ -92,6 +92,14 @@ impl World {
         (disk, config, signer)
     }
 
+    /// A request of this type for mainnet.
+    pub(super) fn request(&self, type_name: &str) -> &Value {
+        let is_it = |vector: &&Value| {
+            vector["request"]["type"] == type_name && vector["name"].as_str().unwrap().contains("mainnet")
+        };
+        &self.vectors.iter().find(is_it).unwrap()["request"]
+    }
+
     pub(super) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }

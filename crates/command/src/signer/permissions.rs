@@ -1,0 +1,49 @@
+//! Applies changes of the allowed exits, deposits and fee recipients to a running signer of Ethereum keys.
+
+use super::file_watch::FileWatch;
+use crate::config::ConfigFile;
+use crate::error::CommandError;
+use interlock_signer::{EthereumSigner, Permissions, SignerConfig};
+use std::path::Path;
+use tokio::signal::unix::Signal;
+
+/// Reads the files after each change, and on SIGHUP. It ends only if the signer is lost.
+pub(super) async fn follow(path: &Path, signer: &EthereumSigner, mut hangups: Signal) -> CommandError {
+    // Opening the keys can take minutes, and the files may have changed meanwhile. So the first read is immediate.
+    loop {
+        let file = path.to_owned();
+        let reading = tokio::task::spawn_blocking(move || {
+            let mut watch = FileWatch::of(vec![file.clone()]);
+            let permissions = read(&file, &mut watch).map_err(|error| error.to_string());
+            (watch, permissions)
+        });
+        let (mut watch, permissions) = match reading.await {
+            Ok(read) => read,
+            Err(error) => (FileWatch::of(vec![path.to_owned()]), Err(error.to_string())),
+        };
+        match permissions {
+            Ok(permissions) => signer.set_permissions(permissions),
+            Err(error) => {
+                tracing::error!("settings not reloaded, so no exit and no deposit is signed: {error}");
+                signer.mark_permissions_outdated();
+            }
+        }
+
+        tokio::select! {
+            lost = signer.lost() => return lost.into(),
+            Some(()) = hangups.recv() => {}
+            () = watch.changed() => {}
+        }
+    }
+}
+
+/// Each file is watched before it is read, so that no change is missed.
+fn read(path: &Path, watch: &mut FileWatch) -> Result<Permissions, CommandError> {
+    let (file, mut config) = ConfigFile::read::<SignerConfig>(path)?;
+    config.resolve_paths(file.directory());
+    // With the options of Web3Signer, the file needs no such section.
+    let ethereum = config.ethereum.unwrap_or_default();
+
+    watch.add(ethereum.exit_clients.iter().chain(&ethereum.fee_recipients_file).cloned().collect());
+    Ok(Permissions::load(&ethereum).map_err(|error| file.wrong(error.to_string()))?)
+}
