@@ -20,7 +20,7 @@ pub(crate) enum PkiCommand {
     },
     /// Issue a certificate: ROLE-NAME.pem and ROLE-NAME.key
     Issue(PkiIssueArgs),
-    /// Replace a certificate by a new one with a new key; the old one stays valid
+    /// Replace a certificate by a new one with a new key; the old one stays valid, unless the limit changes
     Renew(PkiRenewArgs),
     /// Revoke certificates: ca.pem contains the list
     Revoke(PkiRevokeArgs),
@@ -73,7 +73,7 @@ pub(crate) struct PkiRenewArgs {
     /// Renew every certificate in the directory that is not revoked, and show where to copy each one
     #[arg(long, conflicts_with_all = ["role", "name"])]
     pub(crate) all: bool,
-    /// Limit the new certificate to these keys, as in `pki issue` [default: the limit of the old certificate]
+    /// New limit, as in `pki issue`; it revokes certificates with another [default: the limit of the old certificate]
     #[arg(long = "key", value_name = "PATTERN", conflicts_with = "all")]
     pub(crate) keys: Vec<KeyPattern>,
     /// How long the new certificate is valid

@@ -14,8 +14,10 @@ use crate::output::{self, OutputFormat};
 use args::{PkiCommand, PkiIssueArgs};
 use interlock_command::error::codes::{self, Code};
 use interlock_core::KeyPattern;
+use interlock_core::text::word;
 use interlock_proto::{Identity, IdentityError, Role};
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -87,8 +89,10 @@ struct MadeView {
     fingerprint: String,
     /// Seconds since 1970.
     expires_at: i64,
-    /// Path of the previous certificate, which is still valid.
+    /// Path of the previous certificate. It is still valid, unless it had another limit.
     replaced: Option<String>,
+    /// Serial numbers of the owner's certificates that had another limit.
+    revoked: Vec<String>,
     /// Where the certificate and its key belong. Only with `--all`.
     #[serde(skip_serializing_if = "Option::is_none")]
     copy_to: Option<String>,
@@ -107,6 +111,7 @@ impl MadeView {
             fingerprint: facts.fingerprint,
             expires_at: facts.until_unix_seconds,
             replaced: None,
+            revoked: Vec::new(),
             copy_to: None,
         })
     }
@@ -136,7 +141,25 @@ fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
     let identity = with_limit(parse_identity(&args.role, &args.name)?, &args.keys)?;
     let certificate = issue_certificate(&args.dir, &identity, args.valid_days)?;
     output::note(&format!("created {} for {}", certificate.display(), describe(&identity)));
-    output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
+
+    // An operator may have deleted the owner's files, but not the certificates from before a renewal.
+    let revoked = renew::revoke_other_limits(&args.dir, &identity)?;
+    note_other_roles(&args.dir, &identity)?;
+    output::show(args.output, &MadeView { revoked, ..MadeView::read(&certificate)? }, |_| String::new())
+}
+
+/// One person can need two roles, such as a viewer for a browser. So a new role replaces no other one.
+fn note_other_roles(directory: &Path, owner: &Identity) -> Result<(), CliError> {
+    let valid = issued(directory)?.into_iter().filter_map(|(other, valid)| valid.and(Some(other)));
+    let others = valid.filter(|other| other.name == owner.name && other.role != owner.role);
+    for role in others.map(|other| other.role.to_string()).collect::<BTreeSet<_>>() {
+        output::note(&format!(
+            "{name} keeps the role {role}; to end it, run `interlock pki revoke --dir {} --role {role} --name {name}`",
+            word(directory.display()),
+            name = owner.name
+        ));
+    }
+    Ok(())
 }
 
 /// Without `--key`, the identity keeps the limit that it has.

@@ -2,6 +2,7 @@
 //!
 //! After a renewal, the old certificate stays in the directory with its serial number in the name, so that it can still
 //! be revoked. A revocation list only grows, and its number increases each time. Every file is replaced completely.
+//! A new limit revokes each certificate of its owner that has another one.
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, NewFileError, create_all, replace_all};
@@ -11,6 +12,7 @@ use crate::pki::authority::{make_certificate, read_authority, read_file, write_p
 use crate::pki::show::{all_of, certificates_of, revoked_of};
 use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity, with_limit};
 use crate::script::{Script, Task};
+use interlock_core::KeyPattern;
 use interlock_core::text::word;
 use interlock_proto::{Identity, Role};
 use interlock_tls::{CertificateFacts, RevokedSerial, facts_of, is_issued_by, revoked_in};
@@ -36,6 +38,19 @@ pub(crate) struct RevokedView {
     list: String,
 }
 
+impl RevokedView {
+    fn next_step(&self) -> String {
+        match self.revoked.len() {
+            0 => "already revoked: nothing changed".to_owned(),
+            count => format!(
+                "revoked {count} certificate(s), which work until you copy {} to every node, signer and agent: they load it \
+                 within seconds and close connections with these certificates",
+                self.list
+            ),
+        }
+    }
+}
+
 pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
     let (role, name) = (args.role.as_deref().unwrap_or_default(), args.name.as_deref().unwrap_or_default());
     let identity = parse_identity(role, name)?;
@@ -46,7 +61,8 @@ pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
             view.certificate,
             output::cell(view.owner.as_ref())
         ));
-        output::note(&format!("the old certificate is now {kept}; a renewal does not revoke it"));
+        let validity = if view.revoked.is_empty() { "; a renewal does not revoke it" } else { "" };
+        output::note(&format!("the old certificate is now {kept}{validity}"));
     }
     output::show(args.output, &view, |_| String::new())
 }
@@ -127,13 +143,16 @@ fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliEr
     let left = (old.expires_at - OffsetDateTime::now_utc().unix_timestamp()).div_euclid(DAY_SECONDS);
     if let Some(within) = args.within_days
         && left > i64::from(within)
-        && owner.keys == old_owner.keys
+        && limit_of(&owner) == limit_of(&old_owner)
         && !is_revoked(dir, &old.serial)?
     {
         output::note(&format!("{} is valid for {left} more days: nothing changed", path.display()));
         return Ok(MadeView { made: false, ..old });
     }
     let (certificate, key) = make_certificate(dir, &owner, args.valid_days)?;
+    // First the revocation, so that no interruption leaves a new limit beside the old rights.
+    let revoked = if args.keys.is_empty() { Vec::new() } else { revoke_other_limits(dir, &owner)? };
+
     let kept = dir.join(format!("{stem}.{}.pem", old.serial));
     let files = [
         NewFile { path: kept.clone(), mode: 0o644, text: &old_text },
@@ -141,7 +160,28 @@ fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliEr
         NewFile { path: path.clone(), mode: 0o644, text: &certificate },
     ];
     replace_all(dir, &files).map_err(PkiError::from)?;
-    Ok(MadeView { replaced: Some(kept.display().to_string()), ..MadeView::read(&path)? })
+    Ok(MadeView { replaced: Some(kept.display().to_string()), revoked, ..MadeView::read(&path)? })
+}
+
+/// The order of the patterns means nothing. `None`: all keys.
+fn limit_of(owner: &Identity) -> Option<BTreeSet<&KeyPattern>> {
+    Some(owner.keys.as_ref()?.iter().collect())
+}
+
+/// Revokes each valid certificate of this owner that has another limit. Returns their serial numbers.
+pub(super) fn revoke_other_limits(directory: &Path, owner: &Identity) -> Result<Vec<String>, CliError> {
+    let is_replaced = |other: &Identity| {
+        other.role == owner.role && other.name == owner.name && limit_of(other) != limit_of(owner)
+    };
+    let replaced = issued(directory)?.into_iter().filter(|(other, _)| is_replaced(other));
+    let serials: BTreeSet<String> = replaced.filter_map(|(_, valid)| valid).collect();
+    if serials.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let view = revoke_serials(directory, &serials)?;
+    output::note(&format!("the limit of {owner} has changed: {}", view.next_step()));
+    Ok(view.revoked)
 }
 
 /// Whether the CA in this directory has revoked a certificate. If so, `--within-days` does not prevent its renewal.
@@ -174,14 +214,7 @@ pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, Option<String>)>
 
 pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
     let view = revoke_serials(&args.dir, &serials_to_revoke(args)?)?;
-    output::note(&match view.revoked.len() {
-        0 => "already revoked: nothing changed".to_owned(),
-        count => format!(
-            "revoked {count} certificate(s); copy {} to every node, signer and agent: they load it within seconds and close connections with these \
-                certificates",
-            view.list
-        ),
-    });
+    output::note(&view.next_step());
     output::show(args.output, &view, |_| String::new())
 }
 

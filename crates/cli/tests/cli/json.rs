@@ -60,8 +60,18 @@ fn the_version_is_alone_on_stdout_and_the_commit_on_stderr() {
 fn certificates_answer_with_their_files_and_numbers() {
     let scratch = Scratch::new();
     let authority = answer(&scratch, "pki init --dir pki");
-    let all =
-        ["certificate", "expires_at", "fingerprint", "key", "keys", "made", "owner", "replaced", "serial"];
+    let all = [
+        "certificate",
+        "expires_at",
+        "fingerprint",
+        "key",
+        "keys",
+        "made",
+        "owner",
+        "replaced",
+        "revoked",
+        "serial",
+    ];
     assert_eq!(names(&authority), all);
     assert_eq!((&authority["certificate"], &authority["owner"]), (&"pki/ca.pem".into(), &Value::Null));
     let first = answer(&scratch, "pki issue --dir pki --role signer --name alpha");

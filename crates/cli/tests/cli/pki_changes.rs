@@ -152,3 +152,41 @@ fn a_directory_that_is_not_in_order_is_not_changed() {
     std::fs::remove_file(scratch.path("pki/ca.key")).unwrap();
     refused(&[revoke, renew, "renew --all"], "ca.key");
 }
+
+#[test]
+fn after_each_change_of_a_limit_exactly_the_certificates_with_another_one_are_revoked() {
+    // Each limit with the keys that it means.
+    let limits =
+        [("", "all"), ("--key a", "a"), ("--key a --key b", "a b"), ("--key b --key a --key b", "a b")];
+    for (first, first_keys) in limits {
+        for (second, second_keys) in limits {
+            let scratch = issued(&[("viewer", "team", 40), ("operator", "other", 40)]);
+            let owner = "--role operator --name team";
+            let serial = |made: Value| made["serial"].as_str().unwrap().to_owned();
+            let older = serial(pki(&scratch, &format!("issue {owner} {first}")));
+            let old = serial(pki(&scratch, &format!("renew {owner}")));
+
+            // Only a new issue removes a limit. It needs the place of the present files.
+            let mut command = "renew";
+            if second.is_empty() {
+                command = "issue";
+                let path = |name| scratch.path("pki").join(name);
+                std::fs::rename(path("operator-team.pem"), path("former.pem")).unwrap();
+                std::fs::remove_file(path("operator-team.key")).unwrap();
+            }
+            let made = pki(&scratch, &format!("{command} {owner} {second}"));
+
+            let expected = if first_keys == second_keys { BTreeSet::new() } else { [older, old].into() };
+            assert_eq!(list(&scratch).0, expected, "from {first:?} to {second:?}");
+            assert_eq!(made["revoked"], json!(expected));
+        }
+    }
+}
+
+#[test]
+fn a_second_role_replaces_nothing_and_says_how_to_end_the_first() {
+    let scratch = issued(&[("operator", "ann", 40)]);
+    let ended = scratch.run("pki issue --dir pki --role viewer --name ann");
+    assert!(ended.stderr.contains("pki revoke --dir pki --role operator --name ann"), "{ended:?}");
+    assert!(list(&scratch).0.is_empty());
+}

@@ -81,9 +81,29 @@ fn a_renewal_keeps_the_limit_and_a_revocation_ends_all_certificates() {
     let config = tls("operator-team").replace("ca.pem", "old.ca") + &guard_section(&guard.clients);
     guard.scratch.write("team.toml", &config);
     json("key list --config team.toml");
-    assert_eq!(json(&format!("pki revoke {OWNER}"))["revoked"].as_array().unwrap().len(), 4);
+    assert_eq!(json(&format!("pki revoke {OWNER}"))["revoked"].as_array().unwrap().len(), 1);
     until("a refusal", || (guard.scratch.run("key list --config team.toml").code != 0).then_some(()));
     guard.json("key list");
+}
+
+#[test]
+fn the_old_certificate_loses_its_access_when_the_limit_changes() {
+    let guard = two_teams();
+    for (file, copy) in
+        [("ca.pem", "old.ca"), ("operator-team.pem", "old.pem"), ("operator-team.key", "old.key")]
+    {
+        let [file, copy] = [file, copy].map(|name| guard.scratch.path("pki").join(name));
+        std::fs::copy(file, copy).unwrap();
+    }
+    guard
+        .scratch
+        .write("old.toml", &(tls("old").replace("ca.pem", "old.ca") + &guard_section(&guard.clients)));
+    done(&guard.scratch, "key show juno-1 --config old.toml");
+
+    let renewed = guard.scratch.run(&format!("pki renew {OWNER} --key osmo-1"));
+    until("a refusal", || (guard.scratch.run("key show juno-1 --config old.toml").code != 0).then_some(()));
+    done(&guard.scratch, "key show osmo-1 --config team.toml");
+    assert!(renewed.stderr.contains("until you copy pki/ca.pem to every node"), "{renewed:?}");
 }
 
 #[test]
