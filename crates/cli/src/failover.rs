@@ -91,8 +91,21 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     };
     let (result, warnings) = send(&client, &key, request).await;
     warnings.iter().for_each(|warning| output::note(warning));
-    let moved = result?;
+    let moved = result.map_err(|error| with_safe_repeat(error, &key))?;
     output::show(args.output, &FailoverView::read(&key, &moved, warnings)?, |view| render(view, &key, &moved))
+}
+
+/// After an unknown outcome, the same command could move the lease a second time.
+fn with_safe_repeat(error: OperatorError, key: &v1::Key) -> OperatorError {
+    match (error, holder_of(key)) {
+        (OperatorError::Unknown { message }, Some(holder)) => OperatorError::Unknown {
+            message: format!(
+                "{message}; repeat it with `--holder {}`, so that the lease moves only once",
+                holder.signer
+            ),
+        },
+        (error, _) => error,
+    }
 }
 
 /// Returns the result of a failover, and its warnings. The holder of an identity lease may need a whole lease to stop.
@@ -198,4 +211,22 @@ fn render(view: &FailoverView, key: &v1::Key, moved: &Moved) -> String {
         text += &format!("lease granted in {ms} ms\n");
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_outcome_names_a_repeat_that_cannot_move_the_lease_twice() {
+        let held_by = |signer: &str| {
+            let holder = Some(v1::Holder { signer: signer.to_owned(), ..Default::default() });
+            v1::Key { lease: Some(v1::Lease { holder, ..Default::default() }), ..Default::default() }
+        };
+        let error =
+            with_safe_repeat(OperatorError::Unknown { message: "lost".to_owned() }, &held_by("alpha"));
+        assert!(matches!(error, OperatorError::Unknown { message } if message.contains("`--holder alpha`")));
+        assert!(check_holder("val", &held_by("alpha"), "alpha").is_ok());
+        assert!(check_holder("val", &held_by("beta"), "alpha").is_err());
+    }
 }
