@@ -42,6 +42,33 @@ pub struct WatchedNode {
     pub is_essential: Option<bool>,
 }
 
+/// A validator node that runs with the key in its own file, as a signer reports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnKeyFile {
+    pub signer: String,
+    pub node: String,
+    /// That signer has confirmed it on its own host lately, so no signer signs.
+    pub holds_key: bool,
+}
+
+impl OwnKeyFile {
+    /// Why a request is refused.
+    pub fn hold_reason(&self) -> String {
+        format!(
+            "held while validator node {} of signer {} runs with its own key file",
+            self.node, self.signer
+        )
+    }
+
+    fn text(&self) -> String {
+        format!(
+            "validator node {} of signer {} has the key and listens for no signer, so it can sign twice: stop that node, \
+             remove its key file, and set its priv_validator_laddr",
+            self.node, self.signer
+        )
+    }
+}
+
 /// What a witness does if a copy of the key signs. Among several witnesses, the greatest counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CopyResponse {
@@ -72,6 +99,7 @@ pub struct ChainFacts {
     pub standing: Option<Standing>,
     /// A recent signature that the cluster did not allow.
     pub foreign: Option<String>,
+    pub own_key_file: Option<OwnKeyFile>,
     /// Why the key has not begun to sign.
     pub waiting: Option<String>,
     /// Why no witness can read the chain now.
@@ -180,7 +208,10 @@ pub(crate) fn assess_chain(
     let Some(chain) = facts.chain else { return Vec::new() };
     // Outside the validator set, the wait cannot end, and costs no block.
     let must_sign = facts.is_active() && chain.standing.is_none_or(|it| it == Standing::InSet);
-    let waiting = chain.waiting.as_ref().filter(|_| must_sign && facts.record.is_starting);
+    let waiting = match chain.own_key_file.as_ref().filter(|found| found.holds_key && facts.is_active()) {
+        Some(found) => Some(format!("{}; it signs again 10 s after that node stops", found.hold_reason())),
+        None => chain.waiting.clone().filter(|_| must_sign && facts.record.is_starting),
+    };
     let of_standing = match chain.standing {
         Some(Standing::Tombstoned) => {
             Some(Problem::of(Kind::Jailed, key, "slashed for a double sign, permanently"))
@@ -221,10 +252,7 @@ pub(crate) fn assess_chain(
         assess_downtime(chain, key),
         assess_small_loss(chain, key, was_losing),
         assess_return(facts, chain, key),
-        chain.nodes.iter().find(|node| node.has_key_file).map(|node| {
-            let text = format!("validator node {} seems to sign with its own key file: stop it, and set priv_validator_laddr", node.name);
-            Problem::of(Kind::OwnKeyFile, key, text)
-        }),
+        chain.own_key_file.as_ref().map(|found| Problem::of(Kind::OwnKeyFile, key, found.text())),
         (chain.is_unwatched && chain.blind.is_none() && chain.response.is_none()).then(|| {
             Problem::of(Kind::NoFreeze, key, "no witness runs, so a copy causes no freeze: give its validator node an rpc_address")
         }),

@@ -39,7 +39,7 @@ pub mod uptime;
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
 pub use causes::link_causes;
-pub use chain::{ChainFacts, CopyResponse, Downtime, WatchedNode};
+pub use chain::{ChainFacts, CopyResponse, Downtime, OwnKeyFile, WatchedNode};
 pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster, assess_rules};
 pub use expiry::{SpaceTrend, assess_upkeep, rough_time, urgency};
 pub use interlock_core::witness::Standing;

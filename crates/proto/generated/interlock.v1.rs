@@ -1614,6 +1614,9 @@ pub struct ChainReport {
     /// With STANDING_NOT_IN_SET: no node says why. A known jail then lasts.
     #[prost(bool, tag = "16")]
     pub standing_unexplained: bool,
+    /// The name of a node with `has_key_file` that runs on the host of the caller. The leader then holds the key.
+    #[prost(string, optional, tag = "17")]
+    pub confirmed_key_file: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// From `start` to just before `end`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1744,6 +1747,19 @@ pub struct WitnessResponse {
     /// For a StandingReport: the lowest epoch that follows the last recorded one of a key. Absent: no key has one.
     #[prost(uint64, optional, tag = "6")]
     pub next_epoch: ::core::option::Option<u64>,
+    /// For a ChainReport. Absent: this leader knows no reason to hold the key. That ends no earlier hold before its time.
+    #[prost(message, optional, tag = "7")]
+    pub hold: ::core::option::Option<KeyHold>,
+}
+/// No signer may sign a vote or a proposal, because a validator node has the key in its own file.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyHold {
+    /// For people.
+    #[prost(string, tag = "1")]
+    pub reason: ::prost::alloc::string::String,
+    /// The hold lasts at least this much longer.
+    #[prost(uint64, tag = "2")]
+    pub left_ms: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

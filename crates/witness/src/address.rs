@@ -12,6 +12,11 @@ pub fn check(url: &str) -> Result<(), String> {
     }
 }
 
+/// Whether this address cannot lead to another host. A connection to 0.0.0.0 reaches the own one.
+pub fn is_local(url: &str) -> bool {
+    target_of(url).is_ok_and(|target| target.is_here() || target.authority().starts_with("0.0.0.0:"))
+}
+
 pub fn target_of(url: &str) -> Result<Target, String> {
     match url.parse() {
         Err(TargetError::HasCredentials) => {

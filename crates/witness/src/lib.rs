@@ -5,13 +5,14 @@
 //! chain ID. Each node is read separately, so one node cannot hide what another one shows.
 //!
 //! `follow` and `stream` read nodes, and `wire` parses what they read. `notes` is the pure memory between them and the
-//! reports. `gaps` says which old blocks to read after an outage.
+//! reports. `gaps` says which old blocks to read after an outage, and `hold` how long a key must not sign.
 
 pub mod address;
 mod commits;
 mod credentials;
 mod follow;
 mod gaps;
+mod hold;
 mod notes;
 pub mod rpc;
 mod slashing;
@@ -53,6 +54,8 @@ pub struct Node {
     pub address: String,
     /// It is no validator node of this signer.
     pub is_far: bool,
+    /// The signer reads and dials it on its own host.
+    pub is_local: bool,
     /// It is not asked for live votes.
     pub only_commits: bool,
     pub credentials_file: Option<PathBuf>,
@@ -88,6 +91,7 @@ pub fn watch(
         for (known, node) in notes.nodes.iter_mut().zip(&nodes) {
             known.name.clone_from(&node.name);
             known.is_far = node.is_far;
+            known.is_local = node.is_local;
         }
     });
     let follower = |(index, node)| follow::run(subject.clone(), notes.clone(), index, node, turns.clone());

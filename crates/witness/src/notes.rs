@@ -1,6 +1,7 @@
 //! What the nodes of one key have shown, until the guard cluster knows it. It is pure, with time as data.
 
 use crate::gaps::GapCursor;
+use crate::hold::Hold;
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
 use interlock_proto::v1::{self, BlockOutcome, Standing};
@@ -44,6 +45,7 @@ pub(crate) struct NodeHead {
 pub(crate) struct NodeNotes {
     pub(crate) name: String,
     pub(crate) is_far: bool,
+    pub(crate) is_local: bool,
     pub(crate) head: Result<NodeHead, String>,
     /// From its newest commit.
     pub(crate) standing: Result<Standing, String>,
@@ -58,6 +60,8 @@ pub(crate) struct NodeNotes {
     is_behind: bool,
     /// Since when nothing listens for the signer at this validator node.
     closed_since: Option<Instant>,
+    /// It validates with the key, but no signer can have given it that key.
+    has_key_file: bool,
     cursor: GapCursor,
 }
 
@@ -101,6 +105,9 @@ pub struct Notes {
     is_starting: Option<bool>,
     /// A request was let through. The key's own signatures must not start the wait again.
     has_begun: bool,
+    /// No report has the newest finding of a key file yet.
+    is_key_file_unsent: bool,
+    hold: Hold,
 }
 
 impl Notes {
@@ -110,6 +117,7 @@ impl Notes {
         let node = NodeNotes {
             name: String::new(),
             is_far: false,
+            is_local: false,
             head,
             standing: Ok(Standing::Unspecified),
             is_essential: None,
@@ -117,6 +125,7 @@ impl Notes {
             downtime: None,
             is_behind: false,
             closed_since: None,
+            has_key_file: false,
             is_unexplained: false,
             cursor: GapCursor::default(),
         };
@@ -133,6 +142,8 @@ impl Notes {
             quiet: BTreeSet::new(),
             is_starting: None,
             has_begun: false,
+            is_key_file_unsent: false,
+            hold: Hold::default(),
         }
     }
 
@@ -154,6 +165,7 @@ impl Notes {
 
     pub(crate) fn set_head(&mut self, node: usize, head: Result<NodeHead, String>) {
         let height = head.as_ref().map(|head| head.height).ok();
+        self.nodes[node].has_key_file &= head.as_ref().is_ok_and(|head| head.names_key);
         self.nodes[node].head = head;
         self.nodes[node].is_behind = height.is_some_and(|height| self.is_old(height));
     }
@@ -166,10 +178,37 @@ impl Notes {
     }
 
     /// Notes whether the last dial of a validator node found its port closed.
+    ///
+    /// A node that starts can get the key from a signer between two dials. So a status shows a key file only if the
+    /// port was closed before it, and is closed after it.
     pub fn dialed(&mut self, name: &str, is_closed: bool, now: Instant) {
         for node in self.nodes.iter_mut().filter(|node| node.name == name) {
             node.closed_since = node.closed_since.or(Some(now)).filter(|_| is_closed);
+            let had_key_file = node.has_key_file;
+            node.has_key_file = match (&node.head, node.closed_since) {
+                (Ok(head), Some(since)) => head.names_key && head.asked_at >= since + CLOSED_MIN,
+                _ => false,
+            };
+            self.is_key_file_unsent |= node.has_key_file && !had_key_file;
         }
+    }
+
+    /// The name of a node on this host that has the key in its own file.
+    fn confirmed_key_file(&self) -> Option<&String> {
+        self.nodes.iter().find(|node| node.has_key_file && node.is_local).map(|node| &node.name)
+    }
+
+    /// Why no vote and no proposal may be signed now. The own finding needs no leader.
+    pub fn hold_reason(&self, now: Instant) -> Option<String> {
+        match self.confirmed_key_file() {
+            Some(node) => Some(format!("held while validator node {node} runs with its own key file")),
+            None => self.hold.reason(now).map(str::to_owned),
+        }
+    }
+
+    /// Call this with the result of each report. `None`: no leader has answered.
+    pub fn follow_hold(&mut self, answer: Option<&v1::WitnessResponse>, now: Instant) {
+        self.hold.follow(answer, now);
     }
 
     /// Notes a signature of this signer. Another vote at its position is reported again, because now it can be judged.
@@ -260,11 +299,12 @@ impl Notes {
 
     /// Whether a report must not wait for its time.
     pub fn is_urgent(&self) -> bool {
-        self.votes.iter().any(|(vote, is_sent)| !is_sent && !vote.in_commit)
+        self.is_key_file_unsent || self.votes.iter().any(|(vote, is_sent)| !is_sent && !vote.in_commit)
     }
 
     /// The next report, without the key and its settings. Pass its result to [`Self::answered`].
     pub fn report(&mut self, record: bool) -> v1::ChainReport {
+        self.is_key_file_unsent = false;
         let unsent = self
             .votes
             .iter_mut()
@@ -303,6 +343,7 @@ impl Notes {
                 _ => None,
             },
             blind: self.blindness(),
+            confirmed_key_file: self.confirmed_key_file().cloned(),
             ..v1::ChainReport::default()
         }
     }
@@ -412,9 +453,7 @@ impl NodeNotes {
             live_votes: self.votes == Some(Ok(())),
             error: self.present().err().map(str::to_owned),
             votes_error: self.votes.clone().and_then(Result::err),
-            has_key_file: head
-                .zip(self.closed_since)
-                .is_some_and(|(head, since)| head.names_key && head.asked_at >= since + CLOSED_MIN),
+            has_key_file: self.has_key_file,
             is_far: self.is_far,
             is_essential: self.is_essential,
             signer: String::new(),

@@ -174,23 +174,61 @@ fn only_the_node_that_showed_a_block_can_roll_it_back() {
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Process {
+    Down,
+    /// It listens for a signer, so it names the key, whichever key file it has.
+    WithSigner,
+    WithOtherKeyFile,
+    WithKeyFile,
+}
+
+proptest::proptest! {
+    /// In each second, the signer reads the status. It dials too, unless an earlier dial still waits.
+    #[test]
+    fn only_a_local_node_with_the_key_file_holds_the_key(
+        is_local: bool,
+        runs in proptest::collection::vec((0..4_usize, 1..8_u32, 0..4_u32), 1..8),
+    ) {
+        use Process::{Down, WithKeyFile, WithOtherKeyFile, WithSigner};
+        let mut notes = Notes::new(1, 0);
+        notes.nodes[0].is_local = is_local;
+        let mut now = Instant::now();
+
+        for (process, seconds, dial_waits) in runs {
+            let process = [Down, WithSigner, WithOtherKeyFile, WithKeyFile][process];
+            notes.set_head(0, Err("it restarts".to_owned()));
+            for second in 0..seconds {
+                now += Duration::from_secs(1);
+                let names_key = process != WithOtherKeyFile;
+                let status = head(false, false).map(|it| NodeHead { names_key, asked_at: now, ..it });
+                notes.set_head(0, if process == Down { Err("down".to_owned()) } else { status });
+                if process != WithSigner || second >= dial_waits {
+                    notes.dialed("", process != WithSigner, now);
+                }
+
+                let is_held = notes.hold_reason(now).is_some();
+                let report = notes.report(false);
+                let is_found = report.nodes[0].has_key_file;
+                assert!(process == WithKeyFile || !is_found, "{process:?}");
+                assert!(process != WithKeyFile || second < 2 || is_found);
+                assert_eq!([is_held, report.confirmed_key_file.is_some()], [is_found && is_local; 2]);
+            }
+        }
+    }
+}
+
 #[test]
-fn a_node_has_the_key_file_if_it_names_the_key_while_its_port_stays_closed() {
-    for (names_key, is_closed, lasted, has_it) in
-        [(true, true, 3, true), (false, true, 3, false), (true, false, 3, false), (true, true, 1, false)]
-    {
-        let (mut notes, now) = (Notes::new(1, 0), Instant::now());
-        notes.dialed("", true, now);
-        notes.dialed("", is_closed, now + Duration::from_secs(lasted));
-        notes.set_head(
-            0,
-            head(false, false).map(|it| NodeHead {
-                names_key,
-                asked_at: now + Duration::from_secs(lasted),
-                ..it
-            }),
-        );
-        assert_eq!(notes.report(false).nodes[0].has_key_file, has_it);
+fn a_node_that_stops_has_no_key_file_and_a_finding_is_reported_at_once() {
+    let (mut notes, now) = (Notes::new(1, 0), Instant::now());
+    notes.dialed("", true, now);
+    for (seconds, is_found) in [(1, false), (2, true)] {
+        let asked_at = now + Duration::from_secs(seconds);
+        notes.set_head(0, head(false, false).map(|it| NodeHead { asked_at, ..it }));
+        notes.dialed("", true, asked_at);
+        assert_eq!(notes.is_urgent(), is_found);
+        assert_eq!(notes.report(false).nodes[0].has_key_file, is_found);
+        assert!(!notes.is_urgent());
     }
 }
 

@@ -64,9 +64,10 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         LosingBlocks | MissingBlocks | NotVoting | JailNear | JumpAhead | Jailed => {
             (WITNESS, "a_validator_misses_ever_more_blocks_and_is_jailed")
         }
-        Waiting | NotInSet | WitnessBlind | HolderCatchingUp | OwnKeyFile => {
+        Waiting | NotInSet | WitnessBlind | HolderCatchingUp => {
             (WITNESS, "a_new_validator_node_is_not_ready")
         }
+        OwnKeyFile => (WITNESS, "a_hold_stops_each_new_holder_without_a_witness_until_the_node_is_corrected"),
 
         NoCandidate => {
             (WEBHOOK, "each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_nodes")

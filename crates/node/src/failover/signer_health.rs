@@ -151,8 +151,8 @@ impl SignerHealth {
         check_duplicates(view, key, record, &mut memory, checked);
         let installed_by = memory.installation_ends(record, view.now);
         let protocol = record.chain.protocol();
-        let judged =
-            self.plan(&Facts { cluster_failed_at: self.without_majority_at, ..view.facts(key, record) });
+        let cluster_failed_at = self.without_majority_at.max(view.held_at.get(&key).copied());
+        let judged = self.plan(&Facts { cluster_failed_at, ..view.facts(key, record) });
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
             // A silent signer that then disconnects gets a new grace time. That ends no outage.

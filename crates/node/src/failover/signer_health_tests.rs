@@ -14,6 +14,7 @@ use interlock_core::{
     Policy, PublicKey, Reason, State,
 };
 use interlock_health::Kind;
+use interlock_proto::v1;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -86,7 +87,8 @@ impl Node {
         let world = &self.world;
         world.sessions.read(|sessions| {
             let view = View::new(sessions, &world.settings, &self.state, world.at(at_ms));
-            let view = View { watching_since: world.watching_since, ..view };
+            let held_at = world.sessions.key_files.held_at(view.now);
+            let view = View { held_at, watching_since: world.watching_since, ..view };
             self.health.tick(&view, &self.state, &keys)
         })
     }
@@ -346,6 +348,19 @@ fn what_was_not_signed_while_the_guard_had_no_majority_is_held_against_nobody() 
     assert_eq!(pass(&mut node, (5_000, 9_000), 10, 9), []);
     assert_eq!(pass(&mut node, (9_000, 10_300), 11, 9), []);
     assert_eq!(pass(&mut node, (10_300, 10_400), 11, 9).len(), 1);
+}
+
+#[test]
+fn a_holder_is_stalled_only_by_a_request_after_the_hold() {
+    let (mut node, _, beta) = signing();
+    let found = v1::ChainReport { confirmed_key_file: Some("node".to_owned()), ..Default::default() };
+    for report in [found, v1::ChainReport::default()] {
+        node.world.sessions.key_files.record(node.key, &beta.signer, &report, node.world.at(0));
+    }
+
+    assert_eq!(pass(&mut node, (100, 14_000), 10, 9), []);
+    assert_eq!(pass(&mut node, (14_000, 15_300), 11, 9), []);
+    assert_eq!(pass(&mut node, (15_300, 15_400), 11, 9).len(), 1);
 }
 
 /// Bug: the first signer that connected got the lease, and kept it.

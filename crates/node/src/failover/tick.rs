@@ -170,8 +170,13 @@ impl Detector {
             let checked = input.sessions.read(|sessions| {
                 input.state.read_state(|state| {
                     let slow_parts = self.slow_parts.clone();
-                    let view =
-                        View { slow_parts, watching_since, ..View::new(sessions, settings, state, now) };
+                    let held_at = input.sessions.key_files.held_at(now);
+                    let view = View {
+                        slow_parts,
+                        held_at,
+                        watching_since,
+                        ..View::new(sessions, settings, state, now)
+                    };
                     health.tick(&view, state, &keys)
                 })
             });

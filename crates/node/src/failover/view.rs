@@ -5,6 +5,7 @@ use crate::sessions::{Session, Table, of_signer};
 use interlock_core::{Holder, KeyId, KeyRecord, SignerId, State};
 use interlock_planner::SlowParts;
 use interlock_planner::lease::{Facts, Process};
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// The part of [`Facts`] that is common to all keys.
@@ -14,6 +15,8 @@ pub(crate) struct View<'a> {
     pub(crate) in_maintenance: Vec<SignerId>,
     pub(crate) is_all_paused: bool,
     pub(crate) slow_parts: SlowParts,
+    /// The last moment at which each of these keys was held. No holder could sign then.
+    pub(crate) held_at: BTreeMap<KeyId, Instant>,
     pub(crate) now: Instant,
     pub(crate) watching_since: Instant,
 }
@@ -28,6 +31,7 @@ impl<'a> View<'a> {
             in_maintenance: wishes.in_maintenance().to_vec(),
             is_all_paused: wishes.automation_paused().is_some(),
             slow_parts: SlowParts::default(),
+            held_at: BTreeMap::new(),
             now,
             watching_since: now,
         }

@@ -130,6 +130,8 @@ impl<'a> KeyLook<'a> {
                     }
                     if let Some(chain) = &mut chain {
                         chain.height_by_time = applied.state.height_by_time(key, self.now_ms);
+                        chain.own_key_file =
+                            witnessed.and_then(|_| self.monitor.sessions.key_files.finding(key, now));
                     }
                     let duplicate =
                         applied.state.book().under_other_protocol(&record.chain, &record.public_key);

@@ -247,6 +247,7 @@ pub(super) fn chain_facts(
         nodes: views().flat_map(|view| view.nodes.clone()).collect(),
         missed_epochs: 0..0,
         height_by_time: None,
+        own_key_file: None,
     })
 }
 

@@ -20,6 +20,7 @@ use crate::metrics::ProposalMetrics;
 use crate::proposer::own_disk::OwnDisk;
 use crate::proposer::reply::{PendingVerdict, VerdictSender};
 use crate::proposer::trace::ApprovalTrace;
+use crate::sessions::key_files::KeyFiles;
 use futures::future::join_all;
 use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
@@ -101,6 +102,7 @@ pub(crate) struct Proposer {
     state: StateHandle,
     appender: Appender,
     metrics: Arc<ProposalMetrics>,
+    key_files: Arc<KeyFiles>,
 }
 
 impl Proposer {
@@ -110,6 +112,7 @@ impl Proposer {
         leadership: Leadership,
         state: StateHandle,
         metrics: Arc<ProposalMetrics>,
+        key_files: Arc<KeyFiles>,
     ) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
@@ -123,7 +126,7 @@ impl Proposer {
         };
         let in_flight = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
         tokio::spawn(run(appender.clone(), leadership, waiting, in_flight));
-        Self { queue, state, appender, metrics }
+        Self { queue, state, appender, metrics, key_files }
     }
 
     pub(crate) fn identity(&self) -> &IdentityLeases {
@@ -193,6 +196,12 @@ impl Proposer {
         command: Command,
         enqueue: impl FnOnce(Waiting) -> bool,
     ) -> Result<Submitted, ProposeError> {
+        // This also stops a signer that has no witness, or has not learned of the hold yet.
+        if matches!(command.action, Action::Approve { .. } | Action::Reserve { .. })
+            && let Some(hold) = self.key_files.hold(command.key, std::time::Instant::now())
+        {
+            return Err(not_proposed(hold.reason));
+        }
         if self.needs_state_check(&command) {
             let readable = self.state.read(|applied| {
                 self.appender.rules.store(applied.state.rule_version(), Ordering::Relaxed);

@@ -93,7 +93,8 @@ async fn a_proposal_does_not_wait_for_the_answers_to_earlier_ones() {
     let raft = node.raft.clone();
     let state =
         raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.handle()))).await.unwrap();
-    let proposer = Proposer::start(raft.clone(), Leadership::new(raft.clone()), state, Arc::default());
+    let proposer =
+        Proposer::start(raft.clone(), Leadership::new(raft.clone()), state, Arc::default(), Arc::default());
     let appended = || raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
     let (before, mut callers) = (appended(), Vec::new());
     for asked in 1..=PROPOSALS {
@@ -135,7 +136,8 @@ impl Stuck {
         let in_flight = Arc::new(Semaphore::new(1));
         let slot = Arc::clone(&in_flight).acquire_owned().await.unwrap();
         tokio::spawn(run(appender.clone(), Leadership::new(appender.raft.clone()), waiting, in_flight));
-        let proposer = Proposer { queue, state, appender, metrics: Arc::default() };
+        let proposer =
+            Proposer { queue, state, appender, metrics: Arc::default(), key_files: Arc::default() };
         Stuck { node, _files: files, proposer, slot }
     }
 

@@ -126,11 +126,12 @@ impl Shared {
         let Cluster { raft, state, leadership, .. } = &*health.cluster;
         let asker = PeerAsker { tls: health.tls.clone(), peers: Arc::clone(&health.peers) };
         let proposals = Arc::clone(&health.metrics.proposals);
+        let key_files = Arc::clone(&health.sessions.key_files);
         let executor = Arc::new(Executor {
             cluster: Arc::clone(&health.cluster),
             sessions: Arc::clone(&health.sessions),
             settings: health.settings.clone(),
-            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
+            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals, key_files),
             findings: Arc::clone(&health.findings),
             drains: Arc::clone(&health.findings.drains),
         });

@@ -8,6 +8,7 @@
 
 mod cadence;
 pub(crate) mod inbox;
+pub(crate) mod key_files;
 #[cfg(test)]
 mod reports_tests;
 #[cfg(test)]
@@ -195,6 +196,7 @@ pub(crate) fn side_by_side<'a>(
 pub(crate) struct Sessions {
     pub(crate) inboxes: inbox::Inboxes,
     pub(crate) trials: trials::Trials,
+    pub(crate) key_files: Arc<key_files::KeyFiles>,
     inner: Mutex<Inner>,
     changed: Notify,
     /// Newest signatures of each key since this node started. Sessions send them to standbys.

@@ -36,6 +36,7 @@ impl Recorder {
                 self.logged_alarms().into_iter().for_each(|logged| findings.alarms.hear(logged));
                 if !cluster.raft.is_leader() {
                     memory.witnesses.lock().values_mut().for_each(|key| key.forget_chain());
+                    self.health.sessions.key_files.forget();
                     self.health.admission.certificates.lock().retain(|owner, _| !is_client(owner));
                 }
                 last_leader.follow(cluster).await;

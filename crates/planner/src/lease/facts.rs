@@ -13,7 +13,8 @@ pub struct Facts<'a> {
     pub now: Instant,
     /// Since when this node observes the sessions as the leader. Earlier silence does not count.
     pub watching_since: Instant,
-    /// When the guard cluster last committed late, or not at all. Earlier requests do not count against a holder.
+    /// When the guard cluster last committed late or not at all, or held this key. Earlier requests do not count
+    /// against a holder.
     pub cluster_failed_at: Option<Instant>,
     pub settings: &'a Failover,
     pub key: KeyId,

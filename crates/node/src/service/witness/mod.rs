@@ -1,4 +1,5 @@
 //! Takes the reports of witnesses. [`interlock_core::witness`] judges them. A foreign signature can freeze its key.
+//! A node with its own key file can only [hold](crate::sessions::key_files) it.
 
 mod validators;
 
@@ -93,6 +94,7 @@ impl Call<'_> {
             active: record.state == KeyState::Active,
             starting: record.is_starting,
             gaps: self.fill_gaps(key, report).unwrap_or_default(),
+            hold: self.shared.sessions.key_files.hold(key, Instant::now()),
             ..v1::WitnessResponse::default()
         })
     }
@@ -135,6 +137,7 @@ impl Call<'_> {
                 if report.standing_unexplained && is_jail(known) {
                     view.standing = known;
                 }
+                self.shared.sessions.key_files.record(key, &self.signer, report, view.at);
                 witnessed.views.insert(self.signer.clone(), view);
                 (record.clone(), witnessed.judge(record, logged, votes))
             })

@@ -1,15 +1,17 @@
 //! Connects the witness of a key ([`interlock_witness`]) to the guard cluster, the health of the key, and its requests.
 //!
-//! A request waits for the witness only while a key with `wait_blocks` is starting.
+//! A request waits for the witness only while a key with `wait_blocks` is starting. A hold refuses it at once.
 
-use crate::config::{KeyConfig, LiveVotes, OnForeign, WitnessConfig};
+use crate::config::{KeyConfig, LiveVotes, NodeConfig, OnForeign, WitnessConfig};
 use crate::health::ChainHealth;
 use crate::sign::LeasedSigner;
 use interlock_client::GetKeyError;
 use interlock_core::NodeName;
 use interlock_core::cometbft::{Content, Timestamp};
 use interlock_messages::BftMessage;
+use interlock_privval::Address;
 use interlock_proto::v1::{self, witness_request::Seen};
+use interlock_witness::address::is_local;
 use interlock_witness::{CatchUpTurns, Node, Notes, Start, Subject, is_routine};
 use std::error::Error;
 use std::io;
@@ -70,11 +72,14 @@ impl Witness {
             name,
             address: address.clone(),
             is_far: false,
+            is_local: false,
             only_commits,
             credentials_file: config.credentials_file.clone(),
         };
         let own = key.nodes.iter().filter_map(|own| {
-            Some(node(own.name.to_string(), own.rpc_address.as_ref()?, config.live_votes == LiveVotes::None))
+            let only_commits = config.live_votes == LiveVotes::None;
+            let watched = node(own.name.to_string(), own.rpc_address.as_ref()?, only_commits);
+            Some(Node { is_local: is_on_this_host(own), ..watched })
         });
         let mut nodes: Vec<Node> = own.collect();
         let own_count = nodes.len();
@@ -113,7 +118,14 @@ impl Witness {
     pub(super) async fn start(&self, height: u64) -> Start {
         self.note_quietly(|notes| notes.asked_height = height);
         let is_stopped = self.signer.view.borrow().as_ref().is_some_and(|view| !view.active);
-        if is_stopped || self.config.as_ref().is_none_or(|config| config.wait_blocks == 0) {
+        if is_stopped {
+            return Start::Now;
+        }
+        // A hold ends automatically, so a node may repeat its request.
+        if let Some(reason) = self.notes.borrow().hold_reason(Instant::now()) {
+            return Start::Undecided(reason);
+        }
+        if self.config.as_ref().is_none_or(|config| config.wait_blocks == 0) {
             return Start::Now;
         }
         let mut notes = self.notes.subscribe();
@@ -131,7 +143,10 @@ impl Witness {
         let mut causes = std::iter::successors(error, |&error| error.source());
         let kind = causes.find_map(|cause| Some(cause.downcast_ref::<io::Error>()?.kind()));
         let is_closed = matches!(kind, Some(io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound));
-        self.note_quietly(|notes| notes.dialed(node.as_str(), is_closed, Instant::now()));
+        self.notes.send_if_modified(|notes| {
+            notes.dialed(node.as_str(), is_closed, Instant::now());
+            notes.is_urgent()
+        });
     }
 
     /// For what can wait until the next report. It wakes no task.
@@ -199,11 +214,12 @@ impl Witness {
         }
     }
 
-    /// A new leader needs the report, and a key that is stopped or starting needs the answer.
+    /// A new leader needs the report, and a key that is stopped, held or starting needs the answer.
     fn can_skip(&self, report: &v1::ChainReport, last: &JudgedReport) -> bool {
         let is_active = self.signer.view.borrow().as_ref().is_some_and(|view| view.active);
         is_active
             && self.notes.borrow().has_started()
+            && self.notes.borrow().hold_reason(Instant::now()).is_none()
             && last.skips < SKIPS_MAX
             && last.leader == self.signer.guard.presumed_leader()
             && is_routine(report, &last.report)
@@ -237,9 +253,23 @@ impl Witness {
             }
             Err(error) => (None, Err(error)),
         };
-        self.notes.send_modify(|notes| notes.answered(report, answer.as_ref()));
+        self.notes.send_modify(|notes| {
+            notes.answered(report, answer.as_ref());
+            notes.follow_hold(answer.as_ref(), Instant::now());
+        });
         delivery
     }
+}
+
+/// A remote address can balance over several nodes, or lie behind a firewall. Then a closed port proves nothing.
+fn is_on_this_host(node: &NodeConfig) -> bool {
+    let is_dialed_here = match &node.address {
+        Address::Tcp { host, port, .. } | Address::Noise { host, port, .. } => {
+            is_local(&format!("http://{host}:{port}"))
+        }
+        Address::Unix { .. } => true,
+    };
+    is_dialed_here && node.rpc_address.as_deref().is_some_and(is_local)
 }
 
 /// Combines the height of each node, and whether it is catching up. If no state is known, the result says nothing.
@@ -253,6 +283,22 @@ fn combined(heads: &[(u64, bool)]) -> ChainHealth {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_is_on_this_host_only_if_both_of_its_addresses_are() {
+        for (address, rpc_address, expected) in [
+            ("tcp://127.0.0.1:1", "http://localhost:2", true),
+            ("tcp://[::1]:1", "http://[::1]:2", true),
+            ("tcp://0.0.0.0:1", "http://0.0.0.0:2", true),
+            ("unix:///node", "http://127.0.0.1:2", true),
+            ("unix:///node", "https://rpc.example.org", false),
+            ("tcp://127.0.0.1:1", "http://192.0.2.1:2", false),
+            ("tcp://192.0.2.1:1", "http://127.0.0.1:2", false),
+        ] {
+            let text = format!("name = 'a'\naddress = '{address}'\nrpc_address = '{rpc_address}'");
+            assert_eq!(is_on_this_host(&toml::from_str(&text).unwrap()), expected, "{text}");
+        }
+    }
 
     #[test]
     fn one_node_that_keeps_up_is_enough_and_silence_says_nothing() {
