@@ -4,7 +4,7 @@ use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::witness::Outcome::{Foreign, Missed, NotInSet, NotIncluded, Signed};
-use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
+use interlock_core::{KeyId, KeyRecord, KeyState, Protocol, SignerId};
 use interlock_health::{Activity, ChainFacts, Viewpoint, WatchedNode};
 use interlock_telemetry::metrics::{Kind, Page};
 use serde::Serialize;
@@ -30,8 +30,27 @@ impl States {
     }
 }
 
+/// Which keys get their own series first. Thousands of Ethereum keys must not displace those of other chains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    Leased,
+    Shared,
+    SharedEthereum,
+}
+
+impl Priority {
+    fn of(record: &KeyRecord) -> Self {
+        match record.chain.protocol() {
+            _ if !record.policy.shared => Self::Leased,
+            Protocol::Ethereum => Self::SharedEthereum,
+            _ => Self::Shared,
+        }
+    }
+}
+
 /// A key with its own series.
 struct ListedKey {
+    priority: Priority,
     key: KeyId,
     name: String,
     height: u64,
@@ -48,17 +67,18 @@ pub(super) struct Keys {
     unheld: u64,
     shared: u64,
     windows: u64,
-    /// In the order of their IDs.
+    /// By priority while keys are counted, and then by ID.
     listed: Vec<ListedKey>,
     unlisted: u64,
     unlisted_height: u64,
 }
 
 impl Keys {
-    /// The first `listed_max` keys, in the order of their IDs, get their own series.
+    /// The first `listed_max` keys, by priority and then by ID, get their own series.
     pub(super) async fn read(shared: &Shared, viewpoint: Viewpoint, listed_max: usize) -> Self {
         let mut keys = Self::default();
         shared.for_each_key(|key, record| keys.take(key, record, listed_max)).await;
+        keys.listed.sort_by_key(|listed| listed.key);
         keys.add_activity(&KeyLook::new(&shared.health, viewpoint)).await;
         keys
     }
@@ -80,7 +100,7 @@ impl Keys {
         }
     }
 
-    /// Counts a key. Unless it is retired, the key gets its own series while there is room.
+    /// Counts a key. Unless it is retired, the key gets its own series, or takes those of a lower priority.
     fn take(&mut self, key: KeyId, record: &KeyRecord, listed_max: usize) {
         self.count(record);
         if matches!(record.state, KeyState::Retired { .. }) {
@@ -88,20 +108,32 @@ impl Keys {
             return;
         }
         let height = record.watermark.height();
-        if self.listed.len() < listed_max {
-            let name = record.name.to_string();
-            self.listed.push(ListedKey {
-                key,
-                name,
-                height,
-                epoch: record.epoch.0,
-                activity: Activity::default(),
-                chain: ChainFacts::default(),
-            });
-        } else {
-            self.unlisted += 1;
-            self.unlisted_height = self.unlisted_height.max(height);
+        let priority = Priority::of(record);
+        let place = self.listed.partition_point(|listed| listed.priority <= priority);
+        if place >= listed_max {
+            return self.count_unlisted(height);
         }
+
+        let listed = ListedKey {
+            priority,
+            key,
+            name: record.name.to_string(),
+            height,
+            epoch: record.epoch.0,
+            activity: Activity::default(),
+            chain: ChainFacts::default(),
+        };
+        self.listed.insert(place, listed);
+        if self.listed.len() > listed_max
+            && let Some(displaced) = self.listed.pop()
+        {
+            self.count_unlisted(displaced.height);
+        }
+    }
+
+    fn count_unlisted(&mut self, height: u64) {
+        self.unlisted += 1;
+        self.unlisted_height = self.unlisted_height.max(height);
     }
 
     fn count(&mut self, record: &KeyRecord) {
@@ -208,7 +240,7 @@ impl Keys {
 mod tests {
     use super::*;
     use crate::failover::testing::{KEY, holder, reason, record};
-    use interlock_core::Policy;
+    use interlock_core::{ChainIdentity, Digest, Policy};
 
     #[test]
     fn every_key_is_counted_and_a_retired_one_has_no_height() {
@@ -234,5 +266,30 @@ mod tests {
         );
         assert_eq!(keys.listed.iter().map(|key| key.height).collect::<Vec<_>>(), [50]);
         assert_eq!((keys.unlisted, keys.unlisted_height), (4, 9));
+    }
+
+    /// The height of a key is its rank here.
+    #[test]
+    fn in_any_order_keys_with_a_lease_are_listed_first_and_ethereum_keys_last() {
+        let shared = |height| KeyRecord {
+            policy: Policy { shared: true, ..Policy::default() },
+            ..record(None, Some(height))
+        };
+        let chain = ChainIdentity::Ethereum { genesis_validators_root: Digest([1; 32]) }.into();
+        let records = [record(None, Some(1)), shared(2), KeyRecord { chain, ..shared(3) }];
+        for (number, listed_max) in (0..81).flat_map(|number| (0..=4).map(move |max| (number, max))) {
+            let order = [1, 3, 9, 27].map(|digit| &records[number / digit % 3]);
+            let mut keys = Keys::default();
+            order.iter().for_each(|record| keys.take(KEY, record, listed_max));
+
+            let mut heights = order.map(|record| record.watermark.height());
+            heights.sort_unstable();
+            let (listed, unlisted) = heights.split_at(listed_max);
+            assert_eq!(keys.listed.iter().map(|key| key.height).collect::<Vec<_>>(), listed);
+            assert_eq!(
+                (keys.unlisted, keys.unlisted_height),
+                (unlisted.len() as u64, *unlisted.last().unwrap_or(&0))
+            );
+        }
     }
 }

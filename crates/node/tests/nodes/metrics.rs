@@ -1,7 +1,8 @@
 //! The HTTP port of real nodes after real traffic. Metrics keep their names and have plausible values, and health has
 //! named checks.
 
-use crate::support::signer::{Signer, add_key, approved, denied_rule, prevote};
+use crate::shared::ethereum_key;
+use crate::support::signer::{Signer, add_key, approved, committed, denied_rule, prevote};
 use crate::support::{Cluster, eventually, free_address};
 use interlock_node::{StartError, TokenError, start};
 use interlock_proto::v1;
@@ -55,6 +56,32 @@ impl Page {
     fn value(&self, series: &str) -> f64 {
         *self.samples.get(series).unwrap_or_else(|| panic!("no {series} in {:#?}", self.samples))
     }
+}
+
+/// Bug: the series went to the lowest key IDs, which are hashes. So Ethereum keys took nearly all of them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_with_a_lease_keeps_its_series_beside_many_shared_keys() {
+    let mut cluster = Cluster::formatted();
+    for config in &mut cluster.configs {
+        config.listen.http = Some(free_address());
+        config.metrics.keys_max = 2;
+    }
+    for index in 0..3 {
+        cluster.start(index).await;
+    }
+    let leased = add_key(&cluster).await;
+    let request = v1::AddKeysRequest { keys: (1..=200).map(ethereum_key).collect(), shared: true };
+    let added =
+        committed(async || cluster.operator(cluster.leader().await).add_keys(request.clone()).await).await;
+    assert!(added.changes.iter().filter(|change| change.key_id < leased).count() > 2);
+
+    let page = eventually("all keys", async || {
+        Some(Page::get(&cluster, 0).await).filter(|page| page.value("interlock_keys_shared") == 200.0)
+    })
+    .await;
+    assert_eq!(page.value("interlock_key_epoch{key=\"val\"}"), 0.0);
+    assert_eq!(page.samples.keys().filter(|series| series.starts_with("interlock_key_epoch{")).count(), 2);
+    assert_eq!(page.value("interlock_keys_unlisted"), 199.0);
 }
 
 /// Sends approvals, a repeat and a refused request to the present leader.
