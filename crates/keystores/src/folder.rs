@@ -9,6 +9,7 @@ use super::keystore::Keystores;
 use super::keystore_files::files;
 use super::parallel::{Progress, on_all_processors};
 use super::web3signer::{self, Entry, Hidden};
+use blst::min_pk as bls;
 use interlock_core::{ChainIdentity, PublicKey};
 use interlock_document as document;
 use interlock_gate::{Key, SchemeKey, SecretKey};
@@ -79,11 +80,11 @@ impl Origin {
     }
 }
 
-/// A private key that was loaded.
+/// A private key that was loaded. A reload has all keys twice, so it does not use the larger types for any scheme.
 pub struct ValidatorKey {
-    pub(crate) secret: SecretKey,
+    pub(crate) secret: bls::SecretKey,
     /// Stored, because computing it takes half as long as a signature.
-    pub(crate) public_key: SchemeKey,
+    pub(crate) public_key: [u8; 48],
     /// Its keystore. A key manager can remove only keys that have one.
     pub keystore: Option<PathBuf>,
     /// All places that have it.
@@ -91,16 +92,16 @@ pub struct ValidatorKey {
 }
 
 impl ValidatorKey {
-    pub(crate) fn new(secret: SecretKey, keystore: Option<PathBuf>) -> Self {
-        Self { public_key: secret.public_key(), secret, keystore, origins: Vec::new() }
+    pub(crate) fn new(secret: bls::SecretKey, keystore: Option<PathBuf>) -> Self {
+        Self { public_key: secret.sk_to_pk().to_bytes(), secret, keystore, origins: Vec::new() }
     }
 
     pub fn public_key(&self) -> PublicKey {
-        self.public_key.to_core()
+        SchemeKey::Bls12381(self.public_key).to_core()
     }
 
     pub fn into_key(self, chain: &ChainIdentity) -> Key {
-        Key::with_public_key(self.secret, self.public_key, chain)
+        Key::with_public_key(SecretKey::Bls12381(self.secret), SchemeKey::Bls12381(self.public_key), chain)
     }
 }
 
@@ -190,7 +191,9 @@ impl KeyFolder {
             Self::ValidatorClient(folder) => {
                 return Content::of_client(&folder.join("validators"), &folder.join("secrets"));
             }
-            Self::Cloud(secrets) => vec![(Origin::of(self.path()), Ok(Entry::Cloud(secrets.clone())))],
+            Self::Cloud(secrets) => {
+                vec![(Origin::of(self.path()), Ok(Entry::Cloud(Box::new(secrets.clone()))))]
+            }
             Self::Configurations(folder) => {
                 let files = files(folder, &["yaml", "yml"])?;
                 let entries = on_all_processors(&files, |file| web3signer::read(folder, file));
@@ -222,13 +225,13 @@ impl Content {
             match entry {
                 Ok(_) if skipped.contains(&origin) => {}
                 Ok(Entry::Key(secret)) => secrets.push((origin, secret)),
-                Ok(Entry::Vault(key)) => in_vault.push((origin, key)),
-                Ok(Entry::Cloud(secret)) => in_clouds.push((origin, secret)),
+                Ok(Entry::Vault(key)) => in_vault.push((origin, *key)),
+                Ok(Entry::Cloud(secret)) => in_clouds.push((origin, *secret)),
                 Ok(Entry::Keystore { file, password }) => keystores.push((origin, file, password)),
                 Err(failure) => loaded.add(&origin, Err(failure)),
             }
         }
-        let public_keys = on_all_processors(&secrets, |(_, secret)| secret.public_key());
+        let public_keys = on_all_processors(&secrets, |(_, secret)| secret.sk_to_pk().to_bytes());
         for ((origin, secret), public_key) in secrets.into_iter().zip(public_keys) {
             loaded.add(&origin, Ok(ValidatorKey { secret, public_key, keystore: None, origins: Vec::new() }));
         }
@@ -263,8 +266,8 @@ impl LoadedKeys {
 
     /// If a key is in two files, the first one counts.
     fn insert(&mut self, mut key: ValidatorKey) {
-        let origins = std::mem::take(&mut key.origins);
-        self.keys.entry(key.public_key()).or_insert(key).origins.extend(origins);
+        let first = self.keys.entry(key.public_key());
+        first.and_modify(|first| first.origins.append(&mut key.origins)).or_insert(key);
     }
 
     pub fn append(&mut self, other: Self) {

@@ -405,7 +405,7 @@ fn each_raw_key_signs_under_its_own_public_key_and_a_locked_keystore_does_not() 
     std::fs::write(folder.path().join("k.json.lock"), u64::from(std::process::id()).to_ne_bytes()).unwrap();
     let source = KeyFolder::Configurations(folder.path().to_owned());
     let loaded = source.load().unwrap();
-    assert!(loaded.keys.iter().all(|(name, key)| key.secret.public_key().to_core() == *name));
+    assert!(loaded.keys.iter().all(|(name, key)| key.secret.sk_to_pk().to_bytes() == name.as_bytes()));
     assert_eq!((loaded.keys.len(), loaded.failures.len()), (12, 2), "{:?}", loaded.failures);
     let named = source.public_keys().unwrap();
     assert_eq!((named.keys, named.failures.len()), (loaded.keys.into_keys().collect(), 2));

@@ -8,7 +8,6 @@ use blst::min_pk as bls;
 use interlock_core::PublicKey;
 use interlock_document as document;
 use interlock_document::JsonError;
-use interlock_gate::SecretKey;
 use interlock_host::Mutex;
 use interlock_messages::ethereum::parse_identifier;
 use serde::Deserialize;
@@ -120,7 +119,7 @@ impl Keystores {
         Ok(ValidatorKey::new(self.decrypt(text, password)?, None))
     }
 
-    pub(super) fn decrypt(&self, text: &str, password: &str) -> Result<SecretKey, KeystoreError> {
+    pub(super) fn decrypt(&self, text: &str, password: &str) -> Result<bls::SecretKey, KeystoreError> {
         let Keystore { crypto, pubkey } = parse(text)?;
         let Checksum::Sha256 { message: checksum } = crypto.checksum;
         let Cipher::Aes128Ctr { params: CipherParams { iv }, message } = crypto.cipher;
@@ -139,7 +138,7 @@ impl Keystores {
         if stated.is_some_and(|stated| !stated.is_empty() && !stated.eq_ignore_ascii_case(&computed)) {
             return Err(KeystoreError::OtherKey { computed });
         }
-        Ok(SecretKey::Bls12381(secret))
+        Ok(secret)
     }
 }
 
@@ -240,9 +239,7 @@ pub(crate) mod tests {
     pub(crate) const PASSWORD: &str = "p\u{e4}ssw\u{f6}rd \u{2460}";
 
     fn decrypt(text: &str, password: &str) -> Result<String, KeystoreError> {
-        let SecretKey::Bls12381(key) = Keystores::default().decrypt(text, password)? else {
-            panic!("a key of another scheme");
-        };
+        let key = Keystores::default().decrypt(text, password)?;
         Ok(hex::encode(key.to_bytes()))
     }
 

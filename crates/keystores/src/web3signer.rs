@@ -4,7 +4,6 @@ use super::cloud::{AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, VaultKey,
 use super::folder::{KeyFailure, Origin, PasswordFile, read_text};
 use blst::min_pk as bls;
 use interlock_document::explain_yaml;
-use interlock_gate::SecretKey;
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
@@ -14,16 +13,16 @@ const OTHER_TYPES: [&str; 3] = ["gcp-secret", "interlock", "yubihsm"];
 /// Web3Signer's types whose keys are never validator keys.
 const TYPES_WITHOUT_BLS: [&str; 2] = ["aws-kms", "azure-key"];
 
-/// The key of one document.
+/// The key of one document. There may be 100,000, so large variants are boxed.
 pub(super) enum Entry {
     /// `file-raw`: the key itself.
-    Key(SecretKey),
+    Key(bls::SecretKey),
     /// `file-keystore`.
     Keystore { file: PathBuf, password: PasswordFile },
     /// `hashicorp`.
-    Vault(VaultKey),
+    Vault(Box<VaultKey>),
     /// `aws-secret` and `azure-secret`.
-    Cloud(CloudSecrets),
+    Cloud(Box<CloudSecrets>),
 }
 
 /// A secret text: wiped when it is dropped, and never printed.
@@ -95,7 +94,12 @@ pub(super) fn read(folder: &Path, file: &Path) -> Vec<(Origin, Result<Entry, Key
         (Origin::of(file).entry(&name), document.entry(folder).map_err(|why| failed(file, why)))
     };
     match read_text(file).and_then(|text| parse(file, &text)) {
-        Ok(documents) => documents.into_iter().filter(Document::is_of_a_validator).map(entry).collect(),
+        Ok(documents) => {
+            // `collect` would keep the memory of the documents, which is 3 kB for a file with one key.
+            let mut entries = Vec::with_capacity(documents.len());
+            entries.extend(documents.into_iter().filter(Document::is_of_a_validator).map(entry));
+            entries
+        }
         Err(failure) => vec![(Origin::of(file), Err(failure))],
     }
 }
@@ -136,9 +140,9 @@ impl Document {
                 let password = folder.join(needed("keystorePasswordFile", self.keystore_password_file)?);
                 Ok(Entry::Keystore { file, password: PasswordFile::FirstLine(password) })
             }
-            "hashicorp" => self.vault_key(folder).map(Entry::Vault),
-            "aws-secret" => self.aws_secret().map(Entry::Cloud),
-            "azure-secret" => self.azure_secret(folder).map(Entry::Cloud),
+            "hashicorp" => self.vault_key(folder).map(Box::new).map(Entry::Vault),
+            "aws-secret" => self.aws_secret().map(Box::new).map(Entry::Cloud),
+            "azure-secret" => self.azure_secret(folder).map(Box::new).map(Entry::Cloud),
             other => {
                 let known = OTHER_TYPES.iter().find(|known| **known == other);
                 let what =
@@ -222,10 +226,10 @@ impl Document {
 }
 
 /// A private key of a validator in hexadecimal.
-pub(super) fn secret_key(text: &str) -> Option<SecretKey> {
+pub(super) fn secret_key(text: &str) -> Option<bls::SecretKey> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let bytes = hex::decode(digits).map(Zeroizing::new).ok()?;
-    bls::SecretKey::from_bytes(&bytes).ok().map(SecretKey::Bls12381)
+    bls::SecretKey::from_bytes(&bytes).ok()
 }
 
 fn needed<T>(field: &str, value: Option<T>) -> Result<T, String> {

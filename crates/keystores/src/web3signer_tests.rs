@@ -24,7 +24,7 @@ fn failure(text: &str) -> String {
 
 fn vault(fields: &str) -> VaultKey {
     let Entry::Vault(key) = entry(&format!("{VAULT}{fields}")) else { panic!("another type") };
-    key
+    *key
 }
 
 fn cloud(text: &str) -> CloudStore {

@@ -55,7 +55,7 @@ fn one_bad_secret_stops_no_other() {
 }
 
 fn public_keys_of(keys: &[&str]) -> Vec<Vec<u8>> {
-    let public_key = |key: &&str| secret_key(key).unwrap().public_key().to_core().as_bytes().to_vec();
+    let public_key = |key: &&str| secret_key(key).unwrap().sk_to_pk().to_bytes().to_vec();
     let mut keys: Vec<_> = keys.iter().map(public_key).collect();
     keys.sort();
     keys

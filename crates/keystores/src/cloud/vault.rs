@@ -170,9 +170,12 @@ mod tests {
             token_file: Some(folder.path().join("token")),
             auth_path: Some("pods".to_owned()),
         };
-        let expected = secret_key(KEY).unwrap().public_key();
+        let expected = secret_key(KEY).unwrap().sk_to_pk().to_bytes();
         for key in [key("/v1/secret/data/key", "value", pod), key("v1/kv/key", "bls", token("long"))] {
-            assert_eq!(load(key).keys.into_keys().collect::<Vec<_>>(), [expected.to_core()]);
+            assert_eq!(
+                load(key).keys.keys().map(interlock_core::PublicKey::as_bytes).collect::<Vec<_>>(),
+                [expected]
+            );
         }
         for (wrong, part) in [
             (key("/v1/kv/key", "bls", token("wrong")), "403"),
