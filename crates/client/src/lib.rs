@@ -39,6 +39,7 @@ mod operator_webhook;
 mod report;
 mod reserve;
 mod session;
+mod shared_keys;
 mod together;
 mod view;
 mod watch_members;
@@ -69,4 +70,6 @@ pub use operator_many::Changes;
 pub use report::{report, report_histories, takes_reports};
 pub use reserve::{ReleaseOutcome, ReserveOutcome};
 pub use session::{SessionIdentity, SessionSettings, Sessions, Trial};
+#[doc(hidden)]
+pub use shared_keys::{KeyPresence, SharedKeyView, SharedKeys};
 pub use view::{DrainOrder, KeyView};

@@ -8,6 +8,7 @@ use crate::guard_sessions::GuardSessions;
 use crate::heartbeats::Heartbeats;
 use crate::key_health::KeyHealth;
 use crate::leader::LeaderClient;
+use crate::shared_keys::{SentKeys, SharedKeyView, SharedKeys};
 use crate::view::{DrainOrder, KeyView, Merged};
 use futures::future::BoxFuture;
 use interlock_core::{ClusterId, Epoch, Incarnation, KeyId};
@@ -62,7 +63,7 @@ pub struct SessionIdentity {
 #[derive(Debug)]
 pub struct Sessions {
     shared: Arc<Shared>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 #[derive(Debug)]
@@ -74,6 +75,7 @@ struct Shared {
     started_at: Instant,
     /// Those of `identity`, and those that were added later.
     keys: watch::Sender<BTreeMap<KeyId, KeyNews>>,
+    shared_keys: SharedKeys,
     open: GuardSessions,
     report: watch::Sender<SignerReport>,
 }
@@ -112,6 +114,8 @@ enum SessionEnd {
     Malformed(#[from] ConversionError),
     #[error("its first message was not a welcome")]
     NoWelcome,
+    #[error("the keys have changed, and the release of this node needs a new session for that")]
+    KeysChanged,
     #[error("this process is shutting down")]
     ShuttingDown,
 }
@@ -136,11 +140,40 @@ impl Sessions {
         health: watch::Receiver<Vec<KeyHealth>>,
         report: watch::Sender<SignerReport>,
     ) -> Self {
+        Self::start_with(leader, identity, settings, health, report, SharedKeys::default())
+    }
+
+    /// Like [`Self::start_reporting`], for a process whose keys are all in `shared_keys`. They are healthy unless
+    /// `report` says that the disk has failed.
+    #[doc(hidden)]
+    pub fn start_shared(
+        leader: LeaderClient,
+        identity: SessionIdentity,
+        settings: SessionSettings,
+        shared_keys: SharedKeys,
+        report: watch::Sender<SignerReport>,
+    ) -> Self {
+        let (no_health, health) = watch::channel(Vec::new());
+        let mut sessions = Self::start_with(leader, identity, settings, health, report, shared_keys);
+        // Without a sender of health, the sessions would end.
+        sessions.tasks.spawn(async move { no_health.closed().await });
+        sessions
+    }
+
+    fn start_with(
+        leader: LeaderClient,
+        identity: SessionIdentity,
+        settings: SessionSettings,
+        health: watch::Receiver<Vec<KeyHealth>>,
+        report: watch::Sender<SignerReport>,
+        shared_keys: SharedKeys,
+    ) -> Self {
         let keys = watch::Sender::new(identity.keys.iter().map(|key| (*key, KeyNews::default())).collect());
         let open = GuardSessions::default();
+        let started_at = Instant::now();
         let shared =
-            Arc::new(Shared { leader, identity, settings, started_at: Instant::now(), keys, open, report });
-        Self { _tasks: JoinSet::from_iter([keep_sessions(Arc::clone(&shared), health)]), shared }
+            Arc::new(Shared { leader, identity, settings, started_at, keys, shared_keys, open, report });
+        Self { tasks: JoinSet::from_iter([keep_sessions(Arc::clone(&shared), health)]), shared }
     }
 
     /// Adds a key, whose health must come last in the list. Each guard node has a session all the time.
@@ -218,6 +251,7 @@ async fn keep_session(
             shared: &shared,
             node_id,
             heartbeats,
+            sent_keys: SentKeys::new(shared.shared_keys.clone()),
             trials: JoinSet::new(),
             welcomed: false,
             last_ack: None,
@@ -238,6 +272,7 @@ async fn keep_session(
             SessionEnd::Displaced(_) => {
                 tracing::error!(node = node_id, "session with guard node ended: {end}");
             }
+            SessionEnd::KeysChanged => tracing::info!(node = node_id, "session with guard node ended: {end}"),
             _ if was_logged => tracing::debug!(node = node_id, "session with guard node ended: {end}"),
             _ => tracing::warn!(node = node_id, "session with guard node ended: {end}"),
         }
@@ -270,6 +305,7 @@ struct Session<'a> {
     shared: &'a Shared,
     node_id: u64,
     heartbeats: Heartbeats,
+    sent_keys: SentKeys,
     trials: JoinSet<v1::TrialResult>,
     /// Whether the node has accepted this session.
     welcomed: bool,
@@ -294,12 +330,13 @@ impl Session<'_> {
         self.exchange(&outbox, &mut events).await
     }
 
-    fn hello(&self) -> v1::SessionRequest {
+    fn hello(&mut self) -> v1::SessionRequest {
         let identity = &self.shared.identity;
+        let shared_keys = self.sent_keys.hello();
         let hello = v1::Hello {
             cluster_id: identity.cluster.0.to_vec(),
             incarnation: identity.incarnation.0.to_vec(),
-            key_ids: self.shared.keys.borrow().keys().map(|key| key.0.to_vec()).collect(),
+            key_ids: self.shared.keys.borrow().keys().chain(&shared_keys).map(|key| key.0.to_vec()).collect(),
             region: identity.region.clone(),
         };
         v1::SessionRequest { kind: Some(session_request::Kind::Hello(hello)) }
@@ -313,9 +350,16 @@ impl Session<'_> {
         self.shared.open.leader_silent_for().is_some_and(|silent| silent < self.ack_every() * 2)
     }
 
+    fn disk_works(&self) -> bool {
+        !self.shared.report.borrow().disk_failed
+    }
+
     /// Whether a regular heartbeat can be left out. A session idles only while its node and a leader answer.
     fn can_skip(&self) -> bool {
         let SessionSettings { heartbeat_interval, stall_timeout } = self.shared.settings;
+        if self.sent_keys.has_news(self.disk_works()) {
+            return false;
+        }
         if self.heartbeats.can_wait(heartbeat_interval) {
             return true;
         }
@@ -332,12 +376,14 @@ impl Session<'_> {
             Err(mpsc::error::TrySendError::Full(())) => return Ok(()),
             Err(mpsc::error::TrySendError::Closed(())) => return Err(SessionEnd::Closed),
         };
-        let heartbeat = v1::Heartbeat {
+        let mut heartbeat = v1::Heartbeat {
             certificate_expires_at: self.shared.leader.channels().certificate_expires_at(),
             needs_no_ack: self.last_ack.is_some_and(|at| at.elapsed() < self.ack_every()),
             hears_leader: self.hears_leader(),
             ..self.heartbeats.next()
         };
+        let disk_works = self.disk_works();
+        self.sent_keys.add_to(&mut heartbeat, disk_works);
         if !heartbeat.needs_no_ack {
             self.asked_at = Instant::now();
         }
@@ -360,6 +406,7 @@ impl Session<'_> {
         self.shared.leader.channels().set_barred(self.node_id, false);
         self.shared.open.set(self.node_id, true);
         self.welcomed = true;
+        self.sent_keys.node_takes_changes = welcome.takes_key_changes;
         tracing::info!(node = self.node_id, "session with guard node started");
         Ok(())
     }
@@ -403,6 +450,10 @@ impl Session<'_> {
                 let silent = self.last_ack.unwrap_or(began).elapsed();
                 if silent > stall_timeout {
                     return Err(SessionEnd::Stalled { silent_ms: silent.as_millis() });
+                }
+                // A new session sends all keys again. So the changes of one second share it.
+                if began.elapsed() > REDIAL_MAX && self.sent_keys.needs_new_session() {
+                    return Err(SessionEnd::KeysChanged);
                 }
                 self.send_heartbeat(outbox)?;
             }
@@ -453,7 +504,11 @@ impl Session<'_> {
     fn update(&self, update: &v1::KeyUpdate) -> Result<(), SessionEnd> {
         let (key, update) = KeyView::from_wire(update)?;
         let keys = self.shared.keys.borrow();
-        let Some(news) = keys.get(&key) else { return Ok(()) };
+        let Some(news) = keys.get(&key) else {
+            let view = SharedKeyView { is_active: update.active, log_index: update.log_index };
+            self.shared.shared_keys.record(key, view);
+            return Ok(());
+        };
         news.view.send_if_modified(|current| {
             let log_index = update.log_index;
             let merged = KeyView::merge(current, update);

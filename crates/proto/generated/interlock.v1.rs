@@ -879,6 +879,13 @@ pub struct Heartbeat {
     /// Like `approvals_can_wait`, but not for the keys with shares in the last report of this session.
     #[prost(bool, tag = "10")]
     pub whole_keys_can_wait: bool,
+    /// Keys that join those of Hello, at most 1000. Each gets a KeyUpdate, also if the session has it already.
+    /// Only for a node with `takes_key_changes`.
+    #[prost(bytes = "vec", repeated, tag = "11")]
+    pub added_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Keys that this process no longer has, at most 1000. The node forgets their health.
+    #[prost(bytes = "vec", repeated, tag = "12")]
+    pub removed_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 /// Why a signer does not sign. It is only shown to operators: no failover depends on it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1112,6 +1119,9 @@ pub struct Welcome {
     pub cluster_id: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
     pub node_id: u64,
+    /// Heartbeats can add and remove keys. Without this, other keys need a new session.
+    #[prost(bool, tag = "3")]
+    pub takes_key_changes: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatAck {

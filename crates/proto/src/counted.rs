@@ -3,7 +3,7 @@
 //!
 //! Invariant: a message from a signer is decoded only if it has no more parts than a valid message can have.
 
-use crate::{APPROVE_BATCH_MAX, HOLDER_SIGNATURES_MAX, SESSION_KEYS_MAX, cosigner, v1};
+use crate::{APPROVE_BATCH_MAX, HOLDER_SIGNATURES_MAX, KEY_CHANGES_MAX, SESSION_KEYS_MAX, cosigner, v1};
 use interlock_health::{COSIGNERS_MAX, REPORT_KEYS_MAX};
 use prost::Message;
 use prost::bytes::Buf as _;
@@ -43,6 +43,8 @@ fn bounds(message: TypeId) -> &'static [Bound] {
             (&[2, 5, 3], REPORT_KEYS_MAX),
             (&[2, 5, 3, 5], REPORT_KEYS_MAX * COSIGNERS_MAX),
             (&[2, 8], REPORT_KEYS_MAX),
+            (&[2, 11], KEY_CHANGES_MAX),
+            (&[2, 12], KEY_CHANGES_MAX),
         ]
     } else if message == TypeId::of::<v1::ReleaseRequest>() {
         &[(&[5, 2, 3], TEZOS_APPROVALS_MAX)]
@@ -173,6 +175,14 @@ mod tests {
             let keys = vec![v1::KeyHealth { signatures, ..Default::default() }];
             let heartbeat = v1::Heartbeat { keys, ..Default::default() };
             assert_eq!(refused(&v1::SessionRequest { kind: Some(Kind::Heartbeat(heartbeat)) }), expected);
+
+            let key_ids = || vec![Vec::new(); KEY_CHANGES_MAX + more];
+            for heartbeat in [
+                v1::Heartbeat { added_key_ids: key_ids(), ..Default::default() },
+                v1::Heartbeat { removed_key_ids: key_ids(), ..Default::default() },
+            ] {
+                assert_eq!(refused(&v1::SessionRequest { kind: Some(Kind::Heartbeat(heartbeat)) }), expected);
+            }
 
             let signatures = vec![v1::HolderSignature::default(); HOLDER_SIGNATURES_MAX + more];
             let health = Some(v1::KeyHealth { signatures, ..Default::default() });

@@ -74,3 +74,6 @@ pub const CHANGES_MAX: usize = 1000;
 pub const APPROVE_BATCH_MAX: usize = 4096;
 
 pub const SESSION_KEYS_MAX: usize = 100_000;
+
+/// Most keys that one heartbeat adds to its session, and most that it removes.
+pub const KEY_CHANGES_MAX: usize = 1000;

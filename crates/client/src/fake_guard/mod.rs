@@ -86,7 +86,7 @@ pub struct Inner {
     pub payloads: usize,
     pub deposed: Option<Deposed>,
     pub reserve_scripts: VecDeque<ReserveAnswer>,
-    /// Updates have no windows, signatures and payloads, as from nodes of an older release.
+    /// Updates have no windows, signatures and payloads, and sessions take no further keys, as with an older release.
     pub older_nodes: bool,
     /// Newest position that each process reported as signed. It stays after the sessions of the process have ended.
     pub signed: BTreeMap<(KeyId, Holder), Position>,
@@ -103,6 +103,8 @@ pub struct Inner {
     pub sessions: BTreeMap<(u64, String), (Incarnation, Vec<v1::KeyHealth>)>,
     /// The newest report of each signer.
     pub reports: BTreeMap<String, v1::SignerReport>,
+    /// Number of sessions that all nodes together have opened.
+    pub opened: usize,
     /// Number of heartbeats to all nodes together.
     pub heartbeats: usize,
     /// Number of keys in the heartbeats to all nodes together.
@@ -234,6 +236,7 @@ impl FakeGuard {
             welcome_cluster: None,
             sessions: BTreeMap::new(),
             reports: BTreeMap::new(),
+            opened: 0,
             heartbeats: 0,
             mentioned: 0,
         };

@@ -12,16 +12,18 @@ pub async fn run_session(
     shared: Arc<Shared>,
     node_id: u64,
     holder: Holder,
-    keys: Vec<KeyId>,
+    mut keys: Vec<KeyId>,
     mut requests: Streaming<v1::SessionRequest>,
     events: mpsc::Sender<Result<v1::SessionEvent, Status>>,
 ) {
     let (signer, incarnation) = (holder.signer.to_string(), holder.incarnation);
+    let takes_key_changes = !shared.inner().older_nodes;
     let cluster_id = {
-        let inner = shared.inner();
+        let mut inner = shared.inner();
+        inner.opened += 1;
         inner.welcome_cluster.unwrap_or(inner.state.cluster()).0.to_vec()
     };
-    let welcome = v1::Welcome { cluster_id, node_id };
+    let welcome = v1::Welcome { cluster_id, node_id, takes_key_changes };
     let mut send = vec![session_event::Kind::Welcome(welcome)];
     let mut changed = shared.changed.subscribe();
     let mut drains = shared.drains.subscribe();
@@ -37,8 +39,12 @@ pub async fn run_session(
         }
         tokio::select! {
             request = requests.message() => {
-                let heartbeat = request.ok().flatten().and_then(|request| read_heartbeat(request, &keys));
+                let request = request.ok().flatten();
+                let heartbeat = request.and_then(|request| read_heartbeat(request, &mut keys, takes_key_changes));
                 let Some(heartbeat) = heartbeat else { break };
+                let added = keys.iter().filter(|key| names(&heartbeat.added_key_ids, key)).copied().collect::<Vec<_>>();
+                known.retain(|key| keys.contains(key));
+                send.extend(shared.updates(keys_to_update(&shared, &holder, &added, &mut BTreeSet::new())));
                 let (silent, leader, signed) = {
                     let mut inner = shared.inner();
                     inner.heartbeats += 1;
@@ -47,6 +53,7 @@ pub async fn run_session(
                     let is_new = take_signatures(&mut inner, &holder, &heartbeat.keys);
                     let health = inner.sessions.entry((node_id, signer.clone()));
                     let (_, known) = health.or_insert((incarnation, Vec::new()));
+                    known.retain(|key| !heartbeat.removed_key_ids.contains(&key.key_id));
                     remember(known, heartbeat.keys);
                     (inner.silent.contains(&node_id), inner.leader, is_new)
                 };
@@ -67,14 +74,30 @@ pub async fn run_session(
     shared.progress();
 }
 
-/// After Hello, a signer sends only heartbeats. An invalid heartbeat ends the session. Keys that Hello did not name are
-/// ignored.
-fn read_heartbeat(request: v1::SessionRequest, keys: &[KeyId]) -> Option<v1::Heartbeat> {
+/// After Hello, a signer sends only heartbeats. An invalid heartbeat ends the session. Keys that the session does not
+/// have are ignored.
+fn read_heartbeat(
+    request: v1::SessionRequest,
+    keys: &mut Vec<KeyId>,
+    takes_key_changes: bool,
+) -> Option<v1::Heartbeat> {
     let session_request::Kind::Heartbeat(mut heartbeat) = request.kind? else { return None };
+    if !takes_key_changes {
+        heartbeat.added_key_ids.clear();
+        heartbeat.removed_key_ids.clear();
+    }
+    keys.retain(|key| !names(&heartbeat.removed_key_ids, key));
+    for added in &heartbeat.added_key_ids {
+        keys.push(interlock_proto::key_id(added).ok()?);
+    }
     let key_ids: Result<Vec<KeyId>, _> = heartbeat.keys.iter().map(admission::health).collect();
     let mut key_ids = key_ids.ok()?.into_iter();
     heartbeat.keys.retain(|_| key_ids.next().is_some_and(|key| keys.contains(&key)));
     Some(heartbeat)
+}
+
+fn names(key_ids: &[Vec<u8>], key: &KeyId) -> bool {
+    key_ids.iter().any(|id| *id == key.0)
 }
 
 /// Adds to `watched` the `keys` that the signer is registered for, and returns `watched`. The signer gets updates of

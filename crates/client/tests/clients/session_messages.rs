@@ -35,7 +35,11 @@ impl Session {
     }
 
     fn welcome(&self, node_id: u64) {
-        self.send(Kind::Welcome(v1::Welcome { cluster_id: CLUSTER.0.to_vec(), node_id }));
+        self.send(Kind::Welcome(v1::Welcome {
+            cluster_id: CLUSTER.0.to_vec(),
+            node_id,
+            ..Default::default()
+        }));
     }
 
     async fn next(&mut self) -> session_request::Kind {

@@ -176,12 +176,6 @@ impl KeyBoard {
         self.set_fault(&self.faults.watermark, true);
     }
 
-    /// Reports that this process has no private key.
-    pub fn absent(&self) {
-        self.faults.absent.store(true, Ordering::Release);
-        self.set_fault(&self.faults.key_store, true);
-    }
-
     /// Whether the watermark fault is set, so this process cannot use the key any more.
     pub fn is_lost(&self) -> bool {
         self.faults.watermark.load(Ordering::Acquire)
@@ -209,7 +203,7 @@ impl KeyBoard {
 
     /// Reports whether the disk works. A key with a failed watermark stays unhealthy when the disk works again.
     pub fn set_disk_works(&self, works: bool) {
-        self.reporter.change(|report| std::mem::replace(&mut report.disk_failed, !works) == works);
+        self.reporter.set_disk_works(works);
         self.set_fault(&self.faults.disk, !works);
     }
 

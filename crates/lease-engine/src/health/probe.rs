@@ -9,7 +9,7 @@
 //! finds: the content of its file is unknown. If such a write only hangs, requests wait for its lock. The watermark is
 //! usable again after that write has succeeded.
 
-use super::KeyBoard;
+use super::{KeyBoard, Reporter};
 use interlock_disk::{Disk, DiskError, DiskFile};
 use interlock_host::{Mutex, Stopwatch, try_blocking};
 use std::path::Path;
@@ -24,6 +24,8 @@ const PROBE_FILE: &str = "probe";
 pub struct Probe {
     file: Arc<dyn DiskFile>,
     pub(crate) boards: Arc<Mutex<Vec<KeyBoard>>>,
+    /// For keys without a board.
+    reporter: Option<Reporter>,
     pub(crate) stopwatch: Arc<Stopwatch>,
     every: Duration,
     /// A write that takes longer makes the keys not healthy.
@@ -51,12 +53,18 @@ impl Probe {
         Ok(Self {
             file: Arc::from(file),
             boards,
+            reporter: None,
             stopwatch: Arc::default(),
             every,
             patience,
             written: 0,
             works: true,
         })
+    }
+
+    /// Also tells `reporter` whether the disk works.
+    pub fn with_reporter(self, reporter: Reporter) -> Self {
+        Self { reporter: Some(reporter), ..self }
     }
 
     /// Probes until its task is aborted.
@@ -100,6 +108,7 @@ impl Probe {
             Err(problem) => tracing::debug!("cannot write to the state directory: {problem}"),
         }
         self.works = works.is_ok();
+        self.reporter.iter().for_each(|reporter| reporter.set_disk_works(self.works));
         for board in self.boards.lock().iter() {
             board.set_disk_works(self.works);
         }

@@ -19,7 +19,11 @@ impl Reporter {
         self.0.send_if_modified(change);
     }
 
-    pub(super) fn change_key(&self, key: KeyId, change: impl FnOnce(&mut KeyReport)) {
+    pub fn set_disk_works(&self, works: bool) {
+        self.change(|report| std::mem::replace(&mut report.disk_failed, !works) == works);
+    }
+
+    pub fn change_key(&self, key: KeyId, change: impl FnOnce(&mut KeyReport)) {
         self.change(|report| report.change(key, change));
     }
 

@@ -37,7 +37,7 @@ async fn a_key_is_healthy_only_without_any_fault_of_its_own() {
             board.unfit();
         }
         board.set_disk_works(false);
-        board.absent();
+        board.close();
         board.set_disk_works(!disk);
         assert!(!board.is_fit(), "it has no key");
         let works = watch::channel(!store).1;

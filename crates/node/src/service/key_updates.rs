@@ -68,6 +68,20 @@ impl KeyUpdates {
         inboxes.open(self.keys())
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.sent.count()
+    }
+
+    /// Each added key gets an update through the inbox. Its signer may have forgotten the last one.
+    pub(super) fn change_keys(&mut self, inbox: &Inbox, added: &[KeyId], removed: &[KeyId]) {
+        for key in removed.iter().chain(added) {
+            let last = self.sent.remove(*key);
+            self.signing_keys -= usize::from(last.is_some_and(|last| last.lets_sign(&self.own)));
+        }
+        added.iter().for_each(|key| self.sent.add(*key));
+        inbox.change_keys(added, removed);
+    }
+
     pub(super) fn is_only_standby(&self) -> bool {
         self.signing_keys == 0
     }

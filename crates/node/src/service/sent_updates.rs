@@ -92,6 +92,19 @@ impl SentUpdates {
         Self(keys.into_iter().map(|key| (key, None)).collect())
     }
 
+    pub(super) fn add(&mut self, key: KeyId) {
+        self.0.insert(key, None);
+    }
+
+    /// Returns the last data that was sent.
+    pub(super) fn remove(&mut self, key: KeyId) -> Option<KeySummary> {
+        self.0.remove(&key)?
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn knows(&self, key: KeyId) -> bool {
         self.0.contains_key(&key)
     }

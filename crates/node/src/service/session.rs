@@ -8,7 +8,7 @@ use crate::failover::drain::DrainRequest;
 use crate::service::Shared;
 use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
-use crate::sessions::inbox::Change;
+use crate::sessions::inbox::{Change, Inbox};
 use crate::sessions::{Cadence, KEYS_AT_ONCE, KeyReport, LATE_MAX};
 use crate::stopping::stopped;
 use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
@@ -78,7 +78,7 @@ pub(super) async fn serve(
         approved: BTreeSet::new(),
         told: v1::HeartbeatAck::default(),
         unanswered: None,
-        _named: named,
+        named: Some(named),
     };
     tokio::spawn(session.run(requests));
     Ok(out)
@@ -88,21 +88,29 @@ fn exhausted(error: impl ToString) -> Status {
     Status::resource_exhausted(error.to_string())
 }
 
+fn key_ids(wire: &[Vec<u8>]) -> Result<Vec<KeyId>, ConversionError> {
+    wire.iter().map(|bytes| key_id(bytes)).collect()
+}
+
+fn check_key_count(count: usize) -> Result<(), Status> {
+    if count > SESSION_KEYS_MAX {
+        let text = format!("{count} keys in one session: at most {SESSION_KEYS_MAX}");
+        return Err(Status::invalid_argument(text));
+    }
+    Ok(())
+}
+
 fn parse_hello(shared: &Shared, hello: &v1::Hello) -> Result<(Incarnation, Vec<KeyId>), Status> {
     let cluster = cluster_id(&hello.cluster_id)?;
     let incarnation = incarnation(&hello.incarnation)?;
-    let keys: Vec<KeyId> = hello.key_ids.iter().map(|bytes| key_id(bytes)).collect::<Result<_, _>>()?;
+    let keys = key_ids(&hello.key_ids)?;
     let ours = shared.local.cluster;
     if cluster != ours {
         return Err(Status::failed_precondition(format!(
             "this is cluster {ours}, but the signer expects {cluster}"
         )));
     }
-    if keys.len() > SESSION_KEYS_MAX {
-        let count = keys.len();
-        let text = format!("{count} keys in one session: at most {SESSION_KEYS_MAX}");
-        return Err(Status::invalid_argument(text));
-    }
+    check_key_count(keys.len())?;
     if hello.region.len() > REGION_BYTES_MAX {
         let text =
             format!("a region of {} bytes: at most {REGION_BYTES_MAX} are allowed", hello.region.len());
@@ -134,7 +142,7 @@ struct Session {
     /// The number of the newest heartbeat, once the signer may pause, or has sent one that needs no acknowledgement.
     unanswered: Option<u64>,
     /// Reserves room for its keys among those of its signer.
-    _named: OwnedSemaphorePermit,
+    named: Option<OwnedSemaphorePermit>,
 }
 
 impl Session {
@@ -152,7 +160,11 @@ impl Session {
 
     async fn serve(&mut self, requests: &mut Requests) -> Result<(), String> {
         let local = self.shared.local;
-        let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
+        let welcome = v1::Welcome {
+            cluster_id: local.cluster.0.to_vec(),
+            node_id: local.node_id,
+            takes_key_changes: true,
+        };
         self.send(v1::session_event::Kind::Welcome(welcome)).await?;
         let inbox = self.key_updates.open_inbox();
         self.update(&self.key_updates.keys()).await?;
@@ -172,7 +184,7 @@ impl Session {
                 },
                 () = &mut stopped => return Err("the node stops".to_owned()),
                 request = requests.message() => match request {
-                    Ok(Some(request)) => self.heartbeat(request).await?,
+                    Ok(Some(request)) => self.heartbeat(request, &inbox).await?,
                     Ok(None) => return Ok(()),
                     Err(status) => return Err(status.message().to_owned()),
                 },
@@ -255,7 +267,26 @@ impl Session {
         Ok(())
     }
 
-    async fn heartbeat(&mut self, request: v1::SessionRequest) -> Result<(), String> {
+    /// Adds and removes the keys that a heartbeat names. The work does not depend on the number of other keys.
+    fn change_keys(&mut self, heartbeat: &v1::Heartbeat, inbox: &Inbox) -> Result<(), Status> {
+        let (added, removed) = (key_ids(&heartbeat.added_key_ids)?, key_ids(&heartbeat.removed_key_ids)?);
+        if added.is_empty() && removed.is_empty() {
+            return Ok(());
+        }
+        self.key_updates.change_keys(inbox, &added, &removed);
+        self.shared.sessions.remove_keys(&self.holder, &removed);
+        for key in &removed {
+            self.approved.remove(key);
+        }
+
+        let count = self.key_updates.count();
+        check_key_count(count)?;
+        drop(self.named.take());
+        self.named = Some(self.shared.sessions.name_keys(&self.holder.signer, count).map_err(exhausted)?);
+        Ok(())
+    }
+
+    async fn heartbeat(&mut self, request: v1::SessionRequest, inbox: &Inbox) -> Result<(), String> {
         let Some(v1::session_request::Kind::Heartbeat(heartbeat)) = request.kind else {
             return Err("only heartbeats follow Hello".to_owned());
         };
@@ -267,6 +298,10 @@ impl Session {
             self.split_keys = with_shares.map(|(key, _)| *key).collect();
             self.backlog.extend(self.split_keys.intersection(&self.approved));
             self.shared.sessions.report(&self.holder, report);
+        }
+        if let Err(status) = self.change_keys(&heartbeat, inbox) {
+            self.events.end(status.clone());
+            return Err(status.message().to_owned());
         }
         let mut parts = heartbeat.keys.chunks(KEYS_AT_ONCE);
         // A heartbeat without keys also shows that the process is alive.

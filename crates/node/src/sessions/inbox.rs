@@ -20,8 +20,8 @@ pub(crate) enum Change {
 
 #[derive(Debug)]
 pub(crate) struct Inbox {
-    /// Sorted.
-    keys: Vec<KeyId>,
+    /// Locked before `changes`.
+    keys: Mutex<BTreeSet<KeyId>>,
     changes: Mutex<BTreeMap<KeyId, Change>>,
     has_changes: Notify,
 }
@@ -31,6 +31,16 @@ impl Inbox {
     pub(crate) async fn take(&self) -> BTreeMap<KeyId, Change> {
         self.has_changes.notified().await;
         std::mem::take(&mut self.changes.lock())
+    }
+
+    /// An added key counts as changed.
+    pub(crate) fn change_keys(&self, added: &[KeyId], removed: &[KeyId]) {
+        let mut keys = self.keys.lock();
+        for key in removed {
+            keys.remove(key);
+        }
+        keys.extend(added);
+        added.iter().for_each(|key| self.add(*key, Change::Any));
     }
 
     fn add(&self, key: KeyId, change: Change) {
@@ -48,8 +58,8 @@ pub(crate) struct Inboxes {
 
 impl Inboxes {
     /// Dropping the inbox closes it.
-    pub(crate) fn open(&self, mut keys: Vec<KeyId>) -> Arc<Inbox> {
-        keys.sort_unstable();
+    pub(crate) fn open(&self, keys: Vec<KeyId>) -> Arc<Inbox> {
+        let keys = Mutex::new(BTreeSet::from_iter(keys));
         let inbox = Arc::new(Inbox { keys, changes: Mutex::default(), has_changes: Notify::new() });
 
         let mut all = self.all.lock();
@@ -63,16 +73,14 @@ impl Inboxes {
             return;
         }
         for inbox in self.all.lock().iter().filter_map(Weak::upgrade) {
-            for key in keys.iter().filter(|key| inbox.keys.binary_search(key).is_ok()) {
-                inbox.add(*key, change);
-            }
+            inbox.keys.lock().intersection(keys).for_each(|key| inbox.add(*key, change));
         }
     }
 
     /// For changes of unknown keys.
     pub(crate) fn post_all(&self) {
         for inbox in self.all.lock().iter().filter_map(Weak::upgrade) {
-            inbox.keys.iter().for_each(|key| inbox.add(*key, Change::Any));
+            inbox.keys.lock().iter().for_each(|key| inbox.add(*key, Change::Any));
         }
     }
 }

@@ -306,6 +306,14 @@ impl Sessions {
         self.inboxes.post(&signed, inbox::Change::Signature);
     }
 
+    /// A process no longer has these keys.
+    pub(crate) fn remove_keys(&self, holder: &Holder, keys: &[KeyId]) {
+        let Inner { table, news } = &mut *self.inner();
+        let Some(session) = table.get_mut(holder) else { return };
+        news.extend(keys.iter().filter(|key| session.keys.remove(key).is_some()));
+        self.changed.notify_one();
+    }
+
     /// Call this after each heartbeat, and when the cadence changes. The past part of an allowed pause stays excused.
     pub(crate) fn set_cadence(&self, holder: &Holder, cadence: Cadence, now: Instant) {
         if let Some(session) = self.inner().table.get_mut(holder) {

@@ -7,6 +7,7 @@ mod approve_batch;
 mod automation;
 mod certificates;
 mod chain_shown;
+mod changing_keys;
 mod cluster;
 mod distant;
 mod divergence;

@@ -81,6 +81,16 @@ impl Absent {
         self.keys = enrolled.filter(|key| !here.contains(key) && !self.given_up.contains(key)).collect();
     }
 
+    /// Does the same for one key that has arrived.
+    pub(super) fn arrived(&mut self, key: KeyId) {
+        self.given_up.remove(&key);
+        self.keys.remove(&key);
+    }
+
+    pub(super) fn contains(&self, key: KeyId) -> bool {
+        self.keys.contains(&key)
+    }
+
     /// The absent keys that this signer should have, including idle ones.
     pub(super) fn keys(&self) -> Vec<KeyId> {
         self.keys.iter().copied().collect()
@@ -195,5 +205,11 @@ mod tests {
             absent.compare([key].into_iter(), &here.into_iter().collect());
             assert_eq!(absent.keys().first().copied(), missed);
         }
+
+        absent.arrived(key);
+        assert!(!absent.contains(key));
+        absent.give_up([key]);
+        absent.arrived(key);
+        assert!(!absent.is_given_up(key));
     }
 }

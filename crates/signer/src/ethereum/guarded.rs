@@ -1,6 +1,7 @@
 //! What the guard cluster knows of keys. Their local watermarks begin with it.
 
 use crate::enroll::read_limits;
+use futures::{StreamExt as _, stream};
 use interlock_client::{CallOutcome, GetKeyError, KeySelector, KeyState, LeaderClient, get_key};
 use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim, EthereumRecord};
 use interlock_core::text::word;
@@ -8,9 +9,7 @@ use interlock_core::{ClusterId, KeyId, SignerId};
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::{cluster_id, ethereum_record_from_wire, v1};
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use std::sync::OnceLock;
 
 /// Keys that are read at the same time.
 const PARALLEL_READS: usize = 64;
@@ -88,26 +87,19 @@ pub(crate) async fn read(
     signer: &SignerId,
     keys: Vec<KeyId>,
 ) -> BTreeMap<KeyId, Result<Guarded, NotGuarded>> {
-    let limit = Arc::new(Semaphore::new(PARALLEL_READS));
     // If no node answers for one key, thousands of others must not wait as long.
-    let unreachable = Arc::new(OnceLock::new());
-    let mut reads = JoinSet::new();
-    for key in keys {
-        let (leader, signer) = (leader.clone(), signer.clone());
-        let (limit, unreachable) = (Arc::clone(&limit), Arc::clone(&unreachable));
-        reads.spawn(async move {
-            let _held = limit.acquire_owned().await;
-            if let Some(error) = unreachable.get() {
-                return (key, Err(NotGuarded::NoAnswer(GetKeyError::clone(error))));
-            }
-            let found = read_one(&leader, &signer, key).await;
-            if let Err(NotGuarded::NoAnswer(error @ GetKeyError::Unavailable { .. })) = &found {
-                unreachable.get_or_init(|| error.clone());
-            }
-            (key, found)
-        });
-    }
-    reads.join_all().await.into_iter().collect()
+    let unreachable = &OnceLock::new();
+    let read = |key| async move {
+        if let Some(error) = unreachable.get() {
+            return (key, Err(NotGuarded::NoAnswer(GetKeyError::clone(error))));
+        }
+        let found = read_one(leader, signer, key).await;
+        if let Err(NotGuarded::NoAnswer(error @ GetKeyError::Unavailable { .. })) = &found {
+            unreachable.get_or_init(|| error.clone());
+        }
+        (key, found)
+    };
+    stream::iter(keys).map(read).buffer_unordered(PARALLEL_READS).collect().await
 }
 
 /// The ID of the guard cluster, for a signer that has no key to ask for. An empty report changes nothing.

@@ -112,7 +112,6 @@ impl Keys {
     /// Adds the keys that have marks, as a start does. It removes no key, and enrolls none.
     fn add_enrolled(&self, loaded: LoadedKeys) {
         let mut key_map = KeyMap::clone(&self.key_map());
-        let before = key_map.len();
         let mut unknown = 0;
         for (public_key, secret) in loaded.keys {
             match self.enrolled(secret) {
@@ -126,10 +125,7 @@ impl Keys {
             );
         }
         *self.failures.lock() = loaded.failures.len() + unknown;
-        // This restarts the sessions with the guard nodes.
-        if key_map.len() > before || self.standing.sessions().is_none() {
-            self.install(key_map);
-        }
+        self.install(key_map);
         self.report_load(self.reload_state().status == ReloadStatus::Failed);
     }
 
@@ -194,6 +190,7 @@ impl Keys {
         Ok(Arc::new(LoadedKey { shared: Arc::new(SharedKey { key, watermark }), keystore, origins }))
     }
 
+    /// Replaces all keys. This takes time for each key, so a key manager uses [`Self::edit`].
     fn install(&self, key_map: KeyMap) {
         let here: BTreeSet<KeyId> = key_map.values().map(|key| key.shared.key.id()).collect();
         let absent = {
@@ -201,8 +198,13 @@ impl Keys {
             absent.compare(self.shared_signer.watermarks.enrolled().into_iter(), &here);
             absent.keys()
         };
-        self.standing.follow(here.into_iter().collect(), &absent);
+        self.standing.follow(&here, &absent);
         *self.key_map.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(key_map);
+    }
+
+    /// Changes the keys in place. They are copied only if a reader has them at this moment.
+    fn edit<T>(&self, edit: impl FnOnce(&mut KeyMap) -> T) -> T {
+        edit(Arc::make_mut(&mut self.key_map.write().unwrap_or_else(PoisonError::into_inner)))
     }
 
     /// The client of these validators has disabled them, so this signer need not have them.
@@ -417,7 +419,7 @@ impl Keys {
             );
         }
         let id = self.id(&public_key);
-        let was_expected = self.absent.lock().keys().contains(&id);
+        let was_expected = self.absent.lock().contains(id);
         self.check_left_out(id, &newest)?;
         let key = self.enroll(secret, newest).await.map_err(|error| error.to_string())?;
         let stored = interlock_host::blocking(store).await.unwrap_or_else(|error| Err(error.to_string()));
@@ -427,9 +429,14 @@ impl Keys {
             self.shared_signer.give_up(id).await.map_err(|refused| refused.to_string())?;
         }
         stored?;
-        let mut key_map = KeyMap::clone(&self.key_map());
-        key_map.insert(public_key, key);
-        self.install(key_map);
+        if self.standing.try_add(id) {
+            self.absent.lock().arrived(id);
+            self.edit(|key_map| key_map.insert(public_key, key));
+        } else {
+            let mut key_map = KeyMap::clone(&self.key_map());
+            key_map.insert(public_key, key);
+            self.install(key_map);
+        }
         Ok(())
     }
 
@@ -442,11 +449,11 @@ impl Keys {
         store: impl FnOnce() -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
         interlock_host::blocking(store).await.map_err(|error| error.to_string())??;
-        let mut key_map = KeyMap::clone(&self.key_map());
         let id = self.id(key);
         self.absent.lock().give_up([id]);
-        if let Some(removed) = key_map.remove(key) {
-            self.install(key_map);
+        let removed = self.edit(|key_map| key_map.remove(key));
+        self.standing.remove(id);
+        if let Some(removed) = removed {
             drop(removed.shared.watermark.lock().await);
         }
         self.shared_signer.give_up(id).await.map_err(|refused| refused.to_string())

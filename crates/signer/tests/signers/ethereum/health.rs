@@ -5,6 +5,7 @@ use super::support::*;
 use super::*;
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{Disk as _, Operation};
+use std::sync::Arc;
 
 pub(super) const PROTECTION: &str = "slashing-protection-db-health-check";
 pub(super) const LOADING: &str = "keys-check/config-files-loading";
@@ -55,13 +56,14 @@ async fn a_signer_is_unhealthy_while_its_disk_fails() {
     wait_for_checks(&signer, &[]).await;
     world.guard.wait("reports of the recovery", all_report(true)).await;
 
+    signer.shutdown().await;
     disk.remove(&config.state_dir.join("probe")).unwrap();
     disk.inject(Fault::from_now(Operation::Create, "probe", FaultKind::Io));
-    reload(&signer).await;
-    let is_unfit =
-        |inner: &Inner| inner.sessions.values().flat_map(|(_, keys)| keys).find(|key| !key.fit).map(drop);
-    world.guard.wait("a report of the failure", is_unfit).await;
+    let signer = EthereumSigner::start_on(Arc::new(disk.clone()), &config, None).await.unwrap();
+    world.guard.wait("reports of the failure", all_report(false)).await;
     wait_for_checks(&signer, &[PROTECTION]).await;
+    disk.clear_faults();
+    wait_for_checks(&signer, &[]).await;
 }
 
 #[tokio::test]

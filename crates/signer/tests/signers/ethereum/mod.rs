@@ -2,6 +2,7 @@
 
 mod absent;
 mod beacon_node;
+mod costs;
 mod enrollment;
 mod folders;
 mod health;

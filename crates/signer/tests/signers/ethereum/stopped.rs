@@ -41,6 +41,8 @@ async fn a_frozen_key_signs_nothing_after_a_reload_until_it_is_unfrozen() {
         let inner = &mut *world.guard.shared.inner();
         (inner.state, inner.log_index) = saved;
     };
+    world.add(KEYS, NOTHING);
+    world.guard.freeze(id(KEYS));
     let older = save();
     world.guard.freeze(id(2));
     world.guard.freeze(id(0));
@@ -51,12 +53,13 @@ async fn a_frozen_key_signs_nothing_after_a_reload_until_it_is_unfrozen() {
         assert_eq!((reveal(&world, &signer, 0).await, reveal(&world, &signer, 1).await), (412, 200));
     }
 
-    // The first nodes that answer are behind. The second key shows when their updates have arrived.
+    // The first nodes that answer are behind. A new key shows when their updates have arrived.
     let newer = save();
     restore(older);
-    world.guard.freeze(id(1));
     set_reachable(&world, true);
-    wait_for_reveal(&world, &signer, 1, 412).await;
+    world.write_key(KEYS);
+    assert_eq!(reload(&signer).await["status"], "completed");
+    wait_for_reveal(&world, &signer, KEYS, 412).await;
     assert_eq!(reveal(&world, &signer, 0).await, 412);
     reload(&signer).await;
     assert_eq!(reveal(&world, &signer, 0).await, 412);
