@@ -8,7 +8,7 @@ const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate|perm
                      [--other-interlock PROGRAM] [--quick] \
                      [--clients N,N] [--fsync-extra-ms N,N] [--rtt-ms N,N|none] [--rounds N] \
                      [--directory D] [--plot FILE] \
-                     [--output json|table] [--keys N] [--witness]";
+                     [--output json|table] [--keys N] [--witness] [--only-key-manager]";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Task {
@@ -52,6 +52,8 @@ pub(crate) struct Options {
     pub(crate) keys: usize,
     /// The Ethereum signer reads a beacon node.
     pub(crate) has_witness: bool,
+    /// Leaves out the duties of Ethereum validators.
+    pub(crate) only_key_manager: bool,
     /// On the file system that is measured.
     pub(crate) directory: PathBuf,
     /// Latency against load, as a picture.
@@ -87,6 +89,7 @@ impl Options {
             rounds: 5,
             keys: if task == Task::Ethereum { 50_000 } else { 31_250 },
             has_witness: false,
+            only_key_manager: false,
             warm_up: Duration::from_millis(1000),
             measure: Duration::from_secs(5),
             directory: std::env::temp_dir(),
@@ -103,6 +106,10 @@ impl Options {
             }
             if *argument == "--witness" {
                 options.has_witness = true;
+                continue;
+            }
+            if *argument == "--only-key-manager" {
+                options.only_key_manager = true;
                 continue;
             }
             let value = arguments.next().ok_or(USAGE)?;

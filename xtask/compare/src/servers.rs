@@ -42,10 +42,7 @@ impl Server {
 
     /// What it uses now. Says nothing of a server under a tracer, whose process is the tracer's.
     pub(crate) fn usage(&self) -> Outcome<Usage> {
-        let directory = PathBuf::from(format!("/proc/{}", self.process.id()));
-        let status = std::fs::read_to_string(directory.join("status"))?;
-        let stat = std::fs::read_to_string(directory.join("stat"))?;
-        usage(&status, &stat).ok_or_else(|| "the kernel does not say what a server uses".into())
+        Usage::of(&self.process)
     }
 
     pub(crate) fn must_run(&mut self) -> Outcome<()> {
@@ -57,7 +54,18 @@ impl Server {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Usage {
     pub(crate) resident_kib: u64,
+    /// The highest resident memory since its start.
+    pub(crate) peak_kib: u64,
     pub(crate) cpu_seconds: f64,
+}
+
+impl Usage {
+    pub(crate) fn of(process: &Process) -> Outcome<Self> {
+        let directory = PathBuf::from(format!("/proc/{}", process.id()));
+        let status = std::fs::read_to_string(directory.join("status"))?;
+        let stat = std::fs::read_to_string(directory.join("stat"))?;
+        usage(&status, &stat).ok_or_else(|| "the kernel does not say what a server uses".into())
+    }
 }
 
 /// Memory of each, MiB with one decimal.
@@ -70,8 +78,10 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 /// From `/proc/PID/status` and `/proc/PID/stat`.
 fn usage(status: &str, stat: &str) -> Option<Usage> {
-    let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let resident_kib = resident.split_whitespace().next()?.parse().ok()?;
+    let kib = |label: &str| {
+        status.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()
+    };
+    let (resident_kib, peak_kib) = (kib("VmRSS:")?, kib("VmHWM:")?);
     // The name, in brackets, may hold anything; user and system time are fields 14 and 15.
     let (_, after_name) = stat.rsplit_once(')')?;
     let ticks: Vec<f64> = after_name
@@ -80,7 +90,7 @@ fn usage(status: &str, stat: &str) -> Option<Usage> {
         .take(2)
         .map(|field| field.parse().ok())
         .collect::<Option<_>>()?;
-    Some(Usage { resident_kib, cpu_seconds: ticks.iter().sum::<f64>() / TICKS_PER_SECOND })
+    Some(Usage { resident_kib, peak_kib, cpu_seconds: ticks.iter().sum::<f64>() / TICKS_PER_SECOND })
 }
 
 /// Syncs that all servers have made so far; `None` when nobody counts.
@@ -114,8 +124,8 @@ mod tests {
     #[test]
     fn what_a_process_uses_is_read_past_its_name() {
         let stat = "7 (a b) c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 9 0 100 1 2 3";
-        let found = usage("Name:\ta\nVmRSS:\t   2048 kB\n", stat).unwrap();
-        assert_eq!(found, Usage { resident_kib: 2048, cpu_seconds: 3.0 });
+        let found = usage("Name:\ta\nVmHWM:\t   4096 kB\nVmRSS:\t   2048 kB\n", stat).unwrap();
+        assert_eq!(found, Usage { resident_kib: 2048, peak_kib: 4096, cpu_seconds: 3.0 });
         assert_eq!(usage("Name:\ta\n", stat), None);
     }
 }

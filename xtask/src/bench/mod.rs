@@ -36,9 +36,9 @@ pub(crate) enum Bench {
         options: Vec<String>,
     },
     /// The attestations of a slot with 50,000 validators, compared with BLS signing alone and with the statements that
-    /// Web3Signer sends to PostgreSQL
+    /// Web3Signer sends to PostgreSQL. Then the costs of the key manager, with a tenth of the keys and with all
     Ethereum {
-        /// --shipped, --keys N, --witness, --output json|table
+        /// --shipped, --keys N, --witness, --only-key-manager, --output json|table
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },

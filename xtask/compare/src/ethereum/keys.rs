@@ -4,8 +4,12 @@ use super::messages::{network, present_epoch};
 use super::signing::threads;
 use crate::Outcome;
 use blst::min_pk::SecretKey;
-use std::fmt::Write as _;
+use ctr::cipher::{KeyIvInit as _, StreamCipher as _};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
 use std::ops::Range;
+
+pub(super) const KEYSTORE_PASSWORD: &str = "password";
 
 pub(super) struct ValidatorKeys {
     secrets: Vec<SecretKey>,
@@ -48,12 +52,30 @@ impl ValidatorKeys {
     }
 
     /// A key configuration file of Web3Signer.
-    pub(super) fn configuration(&self) -> Outcome<String> {
-        let mut text = String::new();
-        for secret in &self.secrets {
-            writeln!(text, "---\ntype: file-raw\nprivateKey: \"0x{}\"", hex::encode(secret.to_bytes()))?;
-        }
-        Ok(text)
+    pub(super) fn configuration(&self) -> String {
+        (0..self.count()).map(|index| self.configuration_of(index)).collect()
+    }
+
+    pub(super) fn configuration_of(&self, index: usize) -> String {
+        format!("---\ntype: file-raw\nprivateKey: \"0x{}\"\n", hex::encode(self.secrets[index].to_bytes()))
+    }
+
+    /// A keystore (EIP-2335). It has few rounds, so that opening it hides no other work.
+    pub(super) fn keystore(&self, index: usize) -> String {
+        let (salt, iv, rounds) = ([1; 32], [2; 16], 2);
+        let key = pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(KEYSTORE_PASSWORD.as_bytes(), &salt, rounds);
+        let mut secret = self.secrets[index].to_bytes();
+        ctr::Ctr128BE::<aes::Aes128>::new(key[..16].into(), &iv.into()).apply_keystream(&mut secret);
+        let checksum = Sha256::new().chain_update(&key[16..]).chain_update(secret).finalize();
+        let kdf = json!({ "c": rounds, "dklen": 32, "prf": "hmac-sha256", "salt": hex::encode(salt) });
+        let crypto = json!({
+            "kdf": { "function": "pbkdf2", "params": kdf, "message": "" },
+            "checksum": { "function": "sha256", "params": {}, "message": hex::encode(checksum) },
+            "cipher": { "function": "aes-128-ctr", "params": { "iv": hex::encode(iv) }, "message": hex::encode(secret) },
+        });
+        let uuid = "00000000-0000-4000-8000-000000000000";
+        json!({ "crypto": crypto, "pubkey": self.public[index], "path": "", "uuid": uuid, "version": 4 })
+            .to_string()
     }
 
     /// What an Ethereum client exports: each key has attested the epoch before the present one.

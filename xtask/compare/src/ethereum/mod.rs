@@ -5,6 +5,7 @@
 
 mod approvals;
 mod beacon;
+mod key_manager;
 mod keys;
 mod load;
 mod looks;
@@ -19,6 +20,7 @@ use crate::slow_sync::Syncs;
 use crate::{Outcome, say};
 use interlock_bench::Quantiles;
 use interlock_testkit::ethereum::SLOTS_PER_EPOCH;
+use interlock_testkit::files::Member;
 use interlock_testkit::percentile::median;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
@@ -42,13 +44,27 @@ const PATIENCE: Duration = Duration::from_secs(300);
 
 /// Prints one line of JSON, or one line for each figure.
 pub(crate) async fn run(options: &Options) -> Outcome<()> {
+    let mut report = json!({ "figure": "ethereum", "keys": options.keys });
+    if !options.only_key_manager {
+        duties(options, &mut report).await?;
+    }
+    report["key_manager"] = key_manager::measure(options).await?;
+    match options.output {
+        Format::Json => println!("{report}"),
+        Format::Table => {
+            report.as_object().into_iter().flatten().for_each(|(name, value)| println!("{name:24}{value}"));
+        }
+    }
+    Ok(())
+}
+
+async fn duties(options: &Options, report: &mut Value) -> Outcome<()> {
     let directory = tempfile::tempdir_in(&options.directory)?;
     let home = directory.path();
     say(&format!("making {} keys", options.keys));
     let keys = ValidatorKeys::make(options.keys)?;
     let guard = Guard::start(&Site::loopback(), &options.interlock, home, Syncs::Untouched).await?;
     let operator = Operator::new(&options.interlock, home, &guard)?;
-    let mut report = json!({ "figure": "ethereum", "keys": options.keys });
     report["keys_added_ms"] = operator.add(&keys)?;
     report["keys_imported_ms"] = operator.import(&keys)?;
     // The witness reads its first epoch at the start, so that work is beside the measured slots.
@@ -56,11 +72,14 @@ pub(crate) async fn run(options: &Options) -> Outcome<()> {
     let beacon = options.has_witness.then(|| beacon::start(public_keys)).transpose()?;
     let witness =
         beacon.as_ref().map(|node| format!("[ethereum.witness]\nbeacon_nodes = [{:?}]\n", node.url()));
-    let signer = Signer::start(&operator, &keys, &witness.unwrap_or_default())?;
+    let folder = home.join("keys");
+    std::fs::create_dir(&folder)?;
+    std::fs::write(folder.join("keys.yaml"), keys.configuration())?;
+    let signer = Signer::start(&operator, &folder, &guard.members, &witness.unwrap_or_default())?;
     report["signer_enrolled_ms"] = ms(signer.enrolled_in);
     report["signer_started_ms"] = ms(signer.started_in);
     let duties = Duties::new(&keys)?;
-    attestations(&signer, &duties, &keys, &mut report).await?;
+    attestations(&signer, &duties, &keys, report).await?;
     if let Some(beacon) = beacon {
         report["beacon_requests"] = beacon.requests().len().into();
     }
@@ -72,12 +91,6 @@ pub(crate) async fn run(options: &Options) -> Outcome<()> {
     drop(guard);
     say("the same statements as Web3Signer's to PostgreSQL");
     report["postgresql"] = postgres::measure(&options.directory, options.keys, duties.of_slot(0).len())?;
-    match options.output {
-        Format::Json => println!("{report}"),
-        Format::Table => {
-            report.as_object().into_iter().flatten().for_each(|(name, value)| println!("{name:24}{value}"));
-        }
-    }
     Ok(())
 }
 
@@ -186,21 +199,19 @@ struct Signer {
     address: SocketAddr,
     enrolled_in: Duration,
     started_in: Duration,
-    _process: Process,
+    process: Process,
 }
 
 impl Signer {
-    fn start(operator: &Operator<'_>, keys: &ValidatorKeys, witness: &str) -> Outcome<Self> {
+    /// `settings` continue the section `[ethereum]`.
+    fn start(operator: &Operator<'_>, folder: &Path, members: &[Member], settings: &str) -> Outcome<Self> {
         say("enrolling and starting the signer");
-        let folder = operator.home.join("keys");
-        std::fs::create_dir(&folder)?;
-        std::fs::write(folder.join("keys.yaml"), keys.configuration()?)?;
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
         let ethereum = format!(
-            "\n[ethereum]\nnetwork = {:?}\nlisten = \"{address}\"\nkey_configurations = {folder:?}\n{witness}",
+            "\n[ethereum]\nnetwork = {:?}\nlisten = \"{address}\"\nkey_configurations = {folder:?}\n{settings}",
             messages::NETWORK
         );
-        let Guard { files, members, .. } = operator.guard;
+        let files = &operator.guard.files;
         let config = files.write_signer((SIGNER, SIGNER), &files.state_dir(SIGNER), members, &ethereum)?;
         let since = Instant::now();
         run_to_end(Command::new(operator.program).args(["signer", "enroll", "--config"]).arg(&config))?;
@@ -219,6 +230,6 @@ impl Signer {
                 Err(error) => Seen::Pending(error.to_string()),
             }
         })?;
-        Ok(Self { address, enrolled_in, started_in: since.elapsed(), _process: process })
+        Ok(Self { address, enrolled_in, started_in: since.elapsed(), process })
     }
 }
