@@ -22,6 +22,7 @@ mod error;
 mod events;
 mod explain;
 mod failover;
+mod git_ignore;
 mod help;
 mod input_file;
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! Creates several files completely or not at all. Only `replace_all` replaces existing files.
 //!
 //! Use this for certificates and their keys: if one is lost, a new certificate replaces it. Only the `disk` crate
-//! writes the state that signing depends on.
+//! writes the state that signing depends on. A file that only its owner can read is a secret, and is kept out of git.
 
+use crate::git_ignore;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::ErrorKind::{AlreadyExists, PermissionDenied, Unsupported};
 use std::io::{self, Write as _};
@@ -72,7 +73,7 @@ pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
     sync(&File::open(directory)?)
 }
 
-fn sync(file: &File) -> io::Result<()> {
+pub(crate) fn sync(file: &File) -> io::Result<()> {
     file.sync_all()?;
     #[cfg(test)]
     crate::test_disk::synced(file);
@@ -107,6 +108,9 @@ fn create(file: &NewFile<'_>) -> Result<(), NewFileError> {
 }
 
 fn write_draft(draft: &Path, file: &NewFile<'_>) -> io::Result<()> {
+    if file.mode & 0o077 == 0 {
+        git_ignore::add_secret(&file.path)?;
+    }
     let mut opened = OpenOptions::new().write(true).create_new(true).mode(file.mode).open(draft)?;
     opened.write_all(file.text.as_bytes())?;
     sync(&opened)
@@ -118,7 +122,7 @@ mod tests {
     use crate::test_disk::assert_synced;
 
     fn file(path: PathBuf) -> NewFile<'static> {
-        NewFile { path, mode: 0o600, text: "new" }
+        NewFile { path, mode: 0o644, text: "new" }
     }
 
     #[test]

@@ -50,6 +50,8 @@ pub fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, OperatorConfi
 /// runtime.
 pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
     let (file, config) = operator_config(args)?;
+    // Operators copy secrets to this directory themselves.
+    crate::git_ignore::protect(interlock_disk::directory_of(file.path()));
     let members = MemberFile::beside(file.path(), output::note);
     Ok(OperatorClient::new(channels(&file, &config)?.following(None, Some(members)), PATIENCE))
 }

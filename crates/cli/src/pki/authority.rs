@@ -92,6 +92,7 @@ pub(crate) fn read_authority(directory: &Path) -> Result<Issuer<'static, KeyPair
     let certificate = read("ca.pem")?;
     let key = KeyPair::from_pem(&read("ca.key")?)
         .map_err(|_| unusable("ca.key", "it contains no supported private key in PEM format"))?;
+    crate::git_ignore::protect(directory);
     let issuer = Issuer::from_ca_cert_pem(&certificate, key)
         .map_err(|_| unusable("ca.pem", "it contains no supported certificate in PEM format"))?;
     // With the key of another CA, signing succeeds, but no process accepts the result.

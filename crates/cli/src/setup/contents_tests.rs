@@ -83,7 +83,7 @@ fn each_directory_has_the_certificate_of_its_owner_and_no_other_key() {
     ] {
         let home = args.dir.join(directory);
         let (key, certificate) = (format!("{role}-{name}.key"), format!("{role}-{name}.pem"));
-        let mut expected = vec!["ca.pem", &key, &certificate, file];
+        let mut expected = vec![".gitignore", "ca.pem", &key, &certificate, file];
         expected.extend((role == Role::Operator).then_some("machines"));
         expected.sort_unstable();
         assert_eq!(names(&home), expected);

@@ -65,6 +65,10 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
         make(draft, &shares, args.valid_days)?;
         Ok(scripts.iter().try_for_each(|(name, text)| write(&draft.join(name), text))?)
     })?;
+    // The next step copies the key of the operator to the working directory.
+    if args.dir.is_relative() {
+        crate::git_ignore::protect(Path::new("."));
+    }
     report_created(args, &shares, &signers, &keys);
     let path = |name: &str| args.dir.join(name).display().to_string();
     // Programs rely on the JSON names.

@@ -42,7 +42,7 @@ fn keys_are_readable_by_their_owner_only() {
     let scratch = Scratch::new();
     scratch.run("pki init --dir pki");
     scratch.run("pki issue --dir pki --role node --name 1");
-    assert_eq!(scratch.names("pki"), ["ca.key", "ca.pem", "node-1.key", "node-1.pem"]);
+    assert_eq!(scratch.names("pki"), [".gitignore", "ca.key", "ca.pem", "node-1.key", "node-1.pem"]);
     for (name, mode) in [("pki", 0o700), ("pki/ca.key", 0o600), ("pki/node-1.key", 0o600)] {
         let found = std::fs::metadata(scratch.path(name)).unwrap().permissions().mode() & 0o777;
         assert_eq!(found, mode, "{name}: {found:o}");
@@ -92,7 +92,7 @@ fn bad_input_is_refused_by_name() {
         "pki init --dir pki",
     ]);
     golden("pki-errors.txt", &transcript);
-    assert_eq!(scratch.names("pki"), ["ca.key", "ca.pem"]);
+    assert_eq!(scratch.names("pki"), [".gitignore", "ca.key", "ca.pem"]);
 }
 
 fn serials(scratch: &Scratch, line: &str) -> Vec<(String, String, String)> {

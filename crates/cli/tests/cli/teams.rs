@@ -118,6 +118,6 @@ fn a_wrong_limit_creates_no_certificate() {
     ] {
         let ended = scratch.run(&format!("pki issue --dir pki --name team {options}"));
         assert!(ended.code == 2 && ended.stderr.contains(cause), "{options}: {ended:?}");
-        assert_eq!(scratch.names("pki"), ["ca.key", "ca.pem"]);
+        assert_eq!(scratch.names("pki"), [".gitignore", "ca.key", "ca.pem"]);
     }
 }
