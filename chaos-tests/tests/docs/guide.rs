@@ -57,6 +57,10 @@ fn walk(lab: Lab) {
         follow(machines, &format!("{ADD}#{section}"));
     }
     set_up_alarms(machines, &receiver);
+    super::git_takes_no_secret(machines);
+    // Earlier releases wrote no such files.
+    run(machines, "you", "find . -name .gitignore -delete; interlock cluster members");
+    super::git_takes_no_secret(machines);
     follow_patiently(machines, FAIL_OVER);
     upgrade(machines);
     follow(machines, REPORT);
@@ -68,6 +72,7 @@ fn walk(lab: Lab) {
     ["guard-1", "guard-2", "guard-4"].into_iter().for_each(|guard| machines.lose(guard));
     follow(machines, super::RESTORE);
     super::signs_again(machines, &SIGNER_HOSTS, key.public());
+    super::git_takes_no_secret(machines);
 }
 
 /// On a busy machine, a standby can be slow for a moment. Then a person repeats the failover.

@@ -74,7 +74,7 @@ fn a_validator_signs_again_after_a_restore_by_the_page() {
 }
 
 fn in_lab(work: fn(Lab)) {
-    if !interlock_testkit::software::has_or_skip(&["curl", "script"]) {
+    if !interlock_testkit::software::has_or_skip(&["curl", "git", "script"]) {
         return;
     }
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
@@ -196,6 +196,19 @@ fn fault(page: &str, block: &page::Block, ended: &machines::Ended) -> Option<Str
         return Some(format!("{about}\n{}", ended.output));
     }
     page::shows(&ended.output, output).err().map(|differs| format!("{about}\n{differs}"))
+}
+
+/// Puts the operator's directory under version control. Git must take the keys file, and no secret.
+fn git_takes_no_secret(machines: &Machines) {
+    let listed =
+        machines.run("you", "rm -rf .git; git init -q 2> /dev/null; git add -A; git ls-files").output;
+    for file in ["keys.toml", "machines", "ca.pem", "operator-ops.pem", "cluster/authority/ca.pem"] {
+        assert!(listed.lines().any(|line| line == file), "{file}: {listed}");
+    }
+
+    let secrets = r#"PRIVATE KEY|"priv_key" *:|"privateShard"|^0123456789abcdef|/slack$"#;
+    let found = machines.run("you", &format!("git grep --cached -lE '{secrets}'"));
+    assert_eq!((found.code, found.output.as_str()), (Some(1), ""));
 }
 
 /// The holder of the key's lease.

@@ -13,6 +13,7 @@ use crate::machines::Machines;
 use crate::{page, validators};
 
 const ADD: &str = "operating/many-chains.md#A split key";
+const OLD_SHARES: &str = "operating/many-chains.md#After new shares";
 const REMOVE: &str = "guide/add-a-chain.md#Remove a chain";
 /// The hosts of juno1 and juno2, and the one that replaces the second.
 const JUNO: [&str; 3] = ["guard-4", "delta", "guard-3"];
@@ -51,14 +52,36 @@ fn walk(lab: Lab) {
     refuses(machines, &blocks[0].text, "--even-if-in-set");
     run(machines, "you", CHECK);
     refuse_unknown_standing(machines, &blocks[0].text);
-    for _ in 0..2 {
-        run(machines, "you", &format!("{} --even-if-in-set", blocks[0].text.trim()));
-    }
+    keep_the_last_copy(machines, &format!("{} --even-if-in-set", blocks[0].text.trim()));
     for host in [JUNO[0], JUNO[2], "beta"] {
         assert_eq!(run(machines, host, "find /etc/interlock -name 'juno.*'"), "");
     }
     assert_eq!(machines.signers(), 4);
     run(machines, "you", "interlock key show juno | grep retired; sh add-osmosis --check /var/lib/osmosis");
+
+    let destroy = "rm -rf osmosis.secrets; interlock apply osmosis.toml --remove osmosis
+        sh remove-osmosis --reason test --even-if-in-set";
+    refuses(machines, &format!("{destroy} --delete-without-copy"), "one run never destroys a key");
+    run(machines, "you", &format!("{destroy}; ssh 10.2.5.1 test -e /etc/interlock/osmosis.share.json"));
+    run(machines, "you", &format!("{destroy} --delete-without-copy"));
+    assert_eq!(run(machines, "beta", "find /etc/interlock -name 'osmosis.*'"), "");
+}
+
+fn keep_the_last_copy(machines: &Machines, remove: &str) {
+    let shares =
+        || [JUNO[0], JUNO[2], "beta"].map(|host| machines.directory(host).join("juno.share.json").exists());
+    run(
+        machines,
+        "you",
+        "mv juno.secrets offline; mkdir juno.secrets; cp -r offline/shares/beta juno.secrets",
+    );
+    assert!(run(machines, "you", remove).contains("may be the last ones"));
+    assert_eq!(shares(), [true; 3]);
+
+    run(machines, "beta", "cp /etc/interlock/juno.share.json /etc/interlock/juno.share.json.old");
+    for _ in 0..2 {
+        run(machines, "you", &format!("{remove} --copy offline"));
+    }
 }
 
 /// As in an incident: the key is frozen, and no witness runs.
@@ -165,4 +188,30 @@ fn replace_and_renew(machines: &Machines) {
     assert!(run(machines, "you", renew).contains("give cluster/authority/signer-juno1.pem"));
     run(machines, "you", &format!("sh add-juno --update --new-shares; {CHECK}"));
     assert!(before.iter().zip(read()).all(|(old, new)| *old != new));
+    delete_old_shares(machines);
+}
+
+fn delete_old_shares(machines: &Machines) {
+    let shows_problem = || machines.run("you", "interlock status").output.contains("old shares are still on");
+    let old_shares = || {
+        let on_hosts =
+            [JUNO[0], JUNO[2], "beta"].map(|host| run(machines, host, "find /etc/interlock -name '*.old*'"));
+        let own = run(machines, "you", "find juno.secrets -path '*.old-*' -name '*.json'");
+        (on_hosts.concat() + &own).lines().count()
+    };
+    until("the problem", shows_problem);
+    let blocks = page::blocks(&crate::read(OLD_SHARES));
+    let &[copy, delete] = &blocks[0].text.lines().collect::<Vec<_>>()[..] else { panic!("two commands") };
+
+    // The operator has the whole key and the old shares, but no new one.
+    refuses(machines, delete, "has no copy of");
+    run(machines, "you", &format!("{copy}; {copy}; mv juno.secrets/shares/beta away"));
+    refuses(machines, delete, "has no copy of 10.2.5.1");
+    run(machines, "you", "mv away juno.secrets/shares/beta");
+    assert_eq!(old_shares(), 6);
+    crate::git_takes_no_secret(machines);
+
+    run(machines, "you", delete);
+    assert_eq!(old_shares(), 0);
+    until("the end of the problem", || !shows_problem());
 }

@@ -18,7 +18,7 @@ pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three 
 #[test]
 fn the_pages_for_repairs_stay_short() {
     for (section, count) in
-        [(MACHINE, 5), (GUARD_NODE, 4), (SIGNER, 5), (RESTORE, 3), (super::RESTORE, 3), (super::SURVIVOR, 3)]
+        [(MACHINE, 6), (GUARD_NODE, 4), (SIGNER, 5), (RESTORE, 3), (super::RESTORE, 3), (super::SURVIVOR, 3)]
     {
         let text = super::read(section);
         assert_eq!(page::commands(&page::blocks(&text)), count, "{section}");

@@ -75,6 +75,8 @@ fn walk(lab: Lab) {
     let lost = ["node-3", "signer-gamma", "viewer-gamma"];
     machines.adapt(&[WITH_KEYS_FILE, ("--new-shares", "--new-shares osmosis.secrets/osmosis.key.json")]);
     replace::by_the_page(&machines, replace::MACHINE, "guard-3", &lost);
+    let deleted = machines.run("you", "sh add-juno --copy-shares; sh add-juno --delete-old-shares");
+    assert!(deleted.success, "{}", deleted.output);
     status.host = "guard-4".to_owned();
     wait_for_status(&machines, &status, 0, &WELL);
     let share = |host| fs::read(machines.directory(host).join("share.json")).unwrap();

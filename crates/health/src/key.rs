@@ -7,7 +7,7 @@ use crate::new_key::{Installation, is_new_key};
 use crate::problem::{Problem, Severity, Subject};
 use crate::report::{RefusalCause, Refusals};
 use crate::rhythm::{Rhythm, SILENCE_MIN};
-use crate::shares::assess_shares;
+use crate::shares::{assess_old_shares, assess_shares};
 use crate::sight::{Course, Sight};
 use crate::signers::{
     SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, explain_announced, limit_absence,
@@ -212,6 +212,7 @@ impl KeyHistory {
             KeyState::Active => self.assess_active(facts, &key, &mut activity, now),
         };
         problems.extend(facts.unapproved.map(|text| Problem::of(Kind::SignedUnapproved, &key, text)));
+        problems.extend(assess_old_shares(facts, &key));
         let late_report = facts.record.stopped_by_report();
         problems.extend(late_report.map(|reason| Problem::of(Kind::LateReport, &key, reason.as_str())));
         let explains = |problem: &Problem| problem.stops_signing() || problem.kind == Kind::HolderNotHeard;

@@ -123,6 +123,7 @@ kinds! {
     NotInSet "not_in_set" Warning Chain [KEY] NotInSet "InterlockNotInSet",
     WitnessBlind "witness_blind" Warning Report [KEY] WitnessBlind "InterlockWitnessBlind",
     SharesMissing "shares_missing" Warning Report [KEY] SharesMissing "InterlockSharesMissing",
+    OldShares "old_shares" Warning Report [KEY] Problem "docs/operating/split-keys.md",
     NoStandby "no_standby" Warning Own [KEY] NoStandby "InterlockNoStandby",
     TwoProtocols "two_protocols" Warning Own [KEY ALWAYS] Problem "docs/operating/on-call.md",
     OldDefaults "old_defaults" Advice Own [KEY] Advice "docs/operating/tezos.md",

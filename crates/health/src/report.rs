@@ -67,6 +67,8 @@ pub struct KeyReport {
     pub is_late: bool,
     /// Why its key store has refused raw bytes for their length. Signed votes do not end this, and only a restart does.
     pub too_long: Option<String>,
+    /// Shares of an earlier split are beside its share file.
+    pub has_old_shares: bool,
 }
 
 impl SignerReport {

@@ -1,4 +1,4 @@
-//! Judges a split key: how many of its shares take part in signatures.
+//! Judges a split key: how many of its shares take part in signatures, and whether old ones remain.
 
 use crate::key::{KeyFacts, Viewpoint};
 use crate::kind::Kind;
@@ -40,6 +40,22 @@ pub(crate) fn assess_shares(
         _ => Some(Problem::of(Kind::SharesMissing, key, text(""))),
     };
     Some(((answering, all), problem))
+}
+
+/// New shares make a stolen one useless only when the other old shares are gone.
+pub(crate) fn assess_old_shares(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
+    let signers = facts.holder.iter().chain(facts.others);
+    let with_old = signers.filter(|signer| signer.report.is_some_and(|report| report.has_old_shares));
+    let mut names: Vec<_> = with_old.map(|signer| signer.name.as_str()).collect();
+    names.sort_unstable();
+
+    (!names.is_empty()).then(|| {
+        let text = format!(
+            "old shares are still on {}, and can give the key with a stolen one: delete them with --delete-old-shares",
+            names.join(", ")
+        );
+        Problem::of(Kind::OldShares, key, text)
+    })
 }
 
 /// Why a cosigner gives no part for a vote. A trial needs no approval and no write, so it proves less.

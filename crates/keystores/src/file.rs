@@ -12,7 +12,7 @@ use ed25519_dalek::SigningKey;
 use interlock_core::text::word;
 use interlock_document as document;
 use interlock_gate::{MlDsaKey, SchemeKey, SecretKey};
-use interlock_shares::{Share, WholeKey};
+use interlock_shares::{PublicShare, Share, WholeKey};
 use k256::ecdsa;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -122,6 +122,13 @@ pub fn secret_in(path: &Path) -> Option<(Secret, SchemeKey)> {
         Ok(share) => Some((Secret::Share, SchemeKey::Ed25519(*share.public_key()))),
         Err(_) => Some((Secret::WholeKey, parse(path, &text).ok()?.public_key())),
     }
+}
+
+/// The public key and the public half of a share file, whatever its permissions are. `None`: it is no share, or cannot
+/// be read.
+pub fn share_in(path: &Path) -> Option<([u8; 32], PublicShare)> {
+    let share = Share::parse(&read(path, open(path).ok()?).ok()?).ok()?;
+    Some((*share.public_key(), share.public()))
 }
 
 /// Returns the public key from the key file of a validator node. The node is responsible for the permissions of that

@@ -959,6 +959,9 @@ pub struct KeyDetails {
     /// Why its key store has refused raw bytes for their length. It stays until the signer restarts.
     #[prost(string, optional, tag = "8")]
     pub too_long: ::core::option::Option<::prost::alloc::string::String>,
+    /// Shares of an earlier split of this key are beside its share file.
+    #[prost(bool, tag = "9")]
+    pub old_shares: bool,
 }
 /// The requests that were refused since the signer last signed a new height.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

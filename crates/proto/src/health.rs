@@ -53,6 +53,7 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         cosigner_only: report.is_cosigner_only,
         late: report.is_late,
         too_long: report.too_long.clone(),
+        old_shares: report.has_old_shares,
     };
     v1::SignerReport {
         disk_failed: report.disk_failed,
@@ -118,6 +119,7 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
         is_cosigner_only: wire.cosigner_only,
         is_late: wire.late,
         too_long: wire.too_long.as_deref().map(one_line),
+        has_old_shares: wire.old_shares,
     })
 }
 
@@ -172,6 +174,7 @@ mod tests {
                     is_cosigner_only: number > 1,
                     is_late: number > 0,
                     too_long: (number > 0).then(|| "at most 1 byte".to_owned()),
+                    has_old_shares: number == 1,
                 },
             )
         };

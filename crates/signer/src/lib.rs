@@ -43,9 +43,10 @@ pub use http_server::HttpsError;
 pub use interlock_gate::StoreError;
 pub use interlock_gate::watermark::{FoundWatermark, WatermarkError, read_watermark, read_watermarks};
 pub use interlock_keystores::{
-    DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeyPlace, KeystoreFolder, KnownSplit,
-    NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files, check_threshold,
-    encrypt_key_file, join_share_files, open_encrypted_key_file, public_half, split_key_file,
+    DealingError, Description, EncryptedKey, Hidden, KeyError, KeyFileError, KeyPlace, KeystoreFolder,
+    KnownSplit, NewKeyFiles, NewShare, PublicShare, SharesError, TrialError, Wanted, check_share_files,
+    check_threshold, encrypt_key_file, join_share_files, old_shares, open_encrypted_key_file, public_half,
+    sets_of, share_in, split_key_file,
 };
 pub use open::{KeyFailures, StartError, StateDirError, check_start};
 pub use run::{

@@ -47,7 +47,7 @@ pub(crate) struct ApplyArgs {
     /// Write the script add-KEY, which installs this new key on its signers. With --signer: write only its chain file
     #[arg(long, value_name = "KEY", conflicts_with = "print")]
     add: Option<String>,
-    /// Write the script remove-KEY, which retires this key and deletes it from its signers
+    /// Write the script remove-KEY, which retires this key and removes it from its signers
     #[arg(long, value_name = "KEY", conflicts_with_all = ["print", "add", "signer"])]
     remove: Option<String>,
     /// List the signers that have a host; JSON also has the signer.toml for an empty host. Needs no guard cluster

@@ -42,14 +42,15 @@ pub(crate) fn standing(key: &v1::Key) -> Option<&str> {
     key.condition.as_ref()?.activity.as_ref()?.chain.as_ref()?.standing.as_deref()
 }
 
-/// Such a cluster records no export, and its exported keys must still retire. No answer counts as a trail.
+/// Such a cluster records no export, and keys that have moved must still retire. No answer counts as a trail.
 async fn lacks_event_trail(client: &OperatorClient) -> bool {
     let answers = client.node_status().await.into_iter().filter_map(|report| report.status.ok());
     let newest = answers.map(|status| status.rule_version.unwrap_or(0)).max();
     newest.is_some_and(|rules| rules < RULES_WITH_EVENTS)
 }
 
-/// True for an export of the key. False if the key may have signed until this event: earlier exports are outdated.
+/// True for an export of the signing history. False if the key may have signed until this event: earlier exports are
+/// outdated.
 fn shows_export(event: &Event, key: &v1::Key) -> Option<bool> {
     match &event.fact {
         Fact::Act(Act::Export, text) if text.as_str().strip_prefix(EXPORT_OF_KEY) == Some(&key.name) => {

@@ -1,6 +1,6 @@
 //! `interlock key-file`: key files of signers. It needs no guard cluster.
 //!
-//! It never overwrites or deletes a key file.
+//! It never overwrites a key file. It deletes only old shares, and only if the new ones work and have a copy.
 
 mod shares;
 mod with_cosigners;
@@ -18,7 +18,7 @@ use rustix::process::{self, Resource, Rlimit};
 use serde::Serialize;
 use shares::{JoinArgs, SplitArgs};
 use std::path::{Path, PathBuf};
-use with_cosigners::{NewSharesArgs, SplitKeyArgs};
+use with_cosigners::{CheckArgs, NewSharesArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyFileCommand {
@@ -29,7 +29,7 @@ pub(crate) enum KeyFileCommand {
     /// Join shares to the whole key, on an offline machine
     Join(JoinArgs),
     /// Make a trial signature with each set of signers of a split key
-    CheckShares(SplitKeyArgs),
+    CheckShares(CheckArgs),
     /// Replace all shares of a split key, for the signers and the threshold in signer.toml
     Reshare(NewSharesArgs),
     /// Make a new split key that is never in one place

@@ -2,14 +2,21 @@
 //! key at the same time.
 
 use crate::error::{CliError, codes};
+use crate::input_file;
+use crate::new_files::sync_directory;
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use interlock_command::config::location::ConfigKind;
+use interlock_command::error::CommandError;
 use interlock_command::signer::read_unchecked;
 use interlock_core::KeyName;
-use interlock_signer::{CheckedSet, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares};
+use interlock_disk::directory_of;
+use interlock_signer::{
+    CheckedSet, KeyPlace, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares, old_shares,
+};
 use serde::Serialize;
-use std::path::PathBuf;
+use sha2::{Digest as _, Sha256};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Debug, Args)]
@@ -25,6 +32,15 @@ pub(crate) struct SplitKeyArgs {
     wait: u64,
     #[command(flatten)]
     output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
+    #[command(flatten)]
+    split_key: SplitKeyArgs,
+    /// If all sets are valid, delete the old shares of this signer. Give the sha256sum of your copy of its new share
+    #[arg(long, value_name = "SHA256")]
+    delete_old_shares: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -51,7 +67,8 @@ impl SplitKeyArgs {
     }
 }
 
-pub(super) async fn check(args: &SplitKeyArgs) -> Result<(), CliError> {
+pub(super) async fn check(args: &CheckArgs) -> Result<(), CliError> {
+    let CheckArgs { split_key: args, delete_old_shares: copy_digest } = args;
     let config = args.config()?;
     output::note("run this command on all signers of the key at the same time; signers that run answer too");
     let sets = check_shares(&config, &args.key, Duration::from_secs(args.wait)).await;
@@ -67,7 +84,29 @@ pub(super) async fn check(args: &SplitKeyArgs) -> Result<(), CliError> {
         };
         views.iter().map(line).collect()
     })?;
-    require_valid(&sets)
+    require_valid(&sets)?;
+
+    let section = config.keys.iter().find(|section| section.name == args.key);
+    match (copy_digest, section.map(|section| &section.place)) {
+        (Some(digest), Some(KeyPlace::Share(share))) => delete_old_shares(&share.file, digest),
+        _ => Ok(()),
+    }
+}
+
+/// The digest proves the copy, so no share must leave its offline storage.
+fn delete_old_shares(file: &Path, copy_digest: &str) -> Result<(), CliError> {
+    let share = std::fs::read(file).map_err(|error| input_file::wrong(file, &error))?;
+    if !hex::encode(Sha256::digest(share)).eq_ignore_ascii_case(copy_digest) {
+        let problem = format!("your copy differs from {}: copy this share again", file.display());
+        return Err(CliError::new(&codes::SHARES_DO_NOT_FIT, problem));
+    }
+
+    for old in old_shares(file).map_err(|error| input_file::wrong(file, &error))? {
+        let deleted = std::fs::remove_file(&old).and_then(|()| sync_directory(directory_of(&old)));
+        deleted.map_err(|source| CommandError::CannotWrite { path: old.clone(), source })?;
+        output::note(&format!("deleted {}", old.display()));
+    }
+    Ok(())
 }
 
 /// Shares that do not fit are worse than a signer that does not answer, so their error comes first.
@@ -99,7 +138,7 @@ pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), Cli
     if wanted == Wanted::SameKey || !old_files.is_empty() {
         let here: String = old_files.iter().flat_map(|file| [", here ", file]).collect();
         output::note(&format!(
-            "when the key signs again, destroy all old shares{here}: they still fit each other"
+            "then destroy all old shares{here}, with `check-shares --delete-old-shares`: they still fit each other"
         ));
     }
     output::show(args.output, &made, |made| super::identity(&made.public_key, &made.fingerprint))

@@ -53,9 +53,11 @@ async fn problem(task: &Task) -> Result<Option<String>, CliError> {
     let Some(condition) = task.added_record().await?.condition else {
         return Ok(Some("the leader does not report its health".to_owned()));
     };
-    // A new validator enters the set only later.
-    let is_expected =
-        |it: &interlock_proto::v1::KeyTrouble| it.kind == Kind::NotInSet.label() && it.severity == "warning";
+    // A new validator enters the set only later. Old shares are deleted after this check, which shows them.
+    let expected = [Kind::NotInSet.label(), Kind::OldShares.label()];
+    let is_expected = |it: &interlock_proto::v1::KeyTrouble| {
+        expected.contains(&it.kind.as_str()) && it.severity == "warning"
+    };
     if let Some(trouble) = condition.troubles.into_iter().find(|trouble| !is_expected(trouble)) {
         return Ok(Some(trouble.text));
     }

@@ -1,5 +1,6 @@
 //! Why a script stops.
 
+use super::copies::NoCopy;
 use crate::error::{CliError, codes};
 use crate::script::NotPlain;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,7 @@ pub(super) enum TaskError {
     OtherSigners { key: String },
     #[error(
         "the validator of {key} may be in the validator set of {chain_id}. Without another signer, it would miss every \
-         block: leave the set first, freeze and export the key, or add --even-if-in-set"
+         block: leave the set first, freeze the key and export its signing history, or add --even-if-in-set"
     )]
     MayBeNeeded { key: String, chain_id: String },
     #[error("{key} has other signers or another `threshold` than its shares: add --new-shares")]
@@ -67,6 +68,14 @@ pub(super) enum TaskError {
         "the service on {host} cannot read {path}: put it there; for a key, give --validator or --key-file"
     )]
     NoSecret { host: String, path: String },
+    #[error("{host} has no share {path}: give it one with --update")]
+    NoShare { host: String, path: String },
+    #[error("the old shares stay, because {} {cause}: give --copy DIR, or run --copy-shares first", place.display())]
+    SharesNotCopied { place: PathBuf, cause: NoCopy },
+    #[error("the shares of the signers do not give the key: run --update --new-shares")]
+    SharesDoNotFit,
+    #[error("{key} is not retired yet, and one run never destroys a key: leave out --delete-without-copy")]
+    NotRetired { key: String },
     #[error("the new shares are not complete: the signers printed different fingerprints")]
     SharesDiffer,
     #[error(

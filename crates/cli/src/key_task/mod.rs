@@ -5,6 +5,7 @@
 mod add;
 mod certificate;
 mod check;
+mod copies;
 mod error;
 mod machine;
 mod node;
@@ -12,6 +13,7 @@ mod options;
 pub(crate) mod probe;
 mod remove;
 mod secrets;
+mod shares;
 mod shell;
 mod signers;
 #[cfg(test)]
@@ -96,6 +98,8 @@ pub(crate) async fn run(args: &TaskArgs) -> Result<(), CliError> {
     match &options.check {
         Some(homes) => check::run(&task, homes).await,
         None if options.update => update::run(&task, &options).await,
+        None if options.copy_shares => shares::copy(&task).await,
+        None if options.delete_old_shares => shares::delete_old(&task, options.copy.as_deref()).await,
         None => add::run(&task, &options).await,
     }
 }

@@ -7,10 +7,13 @@ use clap::error::ErrorKind;
 use clap::{ArgGroup, CommandFactory as _, Parser};
 use std::path::{Path, PathBuf};
 
+const GOALS: [&str; 7] =
+    ["comet_rpc", "fenced", "prepare", "update", "check", "copy_shares", "delete_old_shares"];
+
 /// Move a key to its signers. Further options go to `interlock key add`: they state the signing history
 #[derive(Debug, Parser)]
 #[command(args_override_self = true)]
-#[command(group = ArgGroup::new("goal").required(true).multiple(true).args(["comet_rpc", "fenced", "prepare", "update", "check"]))]
+#[command(group = ArgGroup::new("goal").required(true).multiple(true).args(GOALS))]
 #[command(group = ArgGroup::new("homes").multiple(true).args(["validator", "home"]))]
 pub(super) struct Options {
     /// The validator node that has the key
@@ -43,6 +46,15 @@ pub(super) struct Options {
     /// With --update: stop all signers of the key, and make new shares
     #[arg(long, requires = "update", conflicts_with_all = ["comet_rpc", "fenced", "prepare"])]
     pub(super) new_shares: bool,
+    /// Copy the share of each signer to KEY.secrets
+    #[arg(long, exclusive = true)]
+    pub(super) copy_shares: bool,
+    /// Delete the old shares on the signers and in KEY.secrets, if each new share signs and has a copy
+    #[arg(long, conflicts_with_all = ["validator", "key_file", "public_key", "comet_rpc", "fenced", "service", "prepare", "update"])]
+    pub(super) delete_old_shares: bool,
+    /// With --delete-old-shares: where your copies of the new shares are [default: KEY.secrets]
+    #[arg(long, value_name = "DIR", requires = "delete_old_shares", conflicts_with_all = ["comet_rpc", "fenced", "prepare", "update"])]
+    pub(super) copy: Option<PathBuf>,
     /// The CA, for empty hosts whose certificate is not in this directory
     #[arg(long, value_name = "DIR", default_value = "cluster/authority")]
     pub(super) authority: PathBuf,
@@ -53,7 +65,7 @@ pub(super) struct Options {
     pub(super) history: Vec<String>,
 }
 
-/// Retire a key, and delete it from its signers
+/// Retire a key. Delete its key files or shares from its signers, if you have a copy of each
 #[derive(Debug, Parser)]
 pub(super) struct RemoveOptions {
     /// Reason, for the audit trail
@@ -65,6 +77,12 @@ pub(super) struct RemoveOptions {
     /// Leave the key files or shares on the signers
     #[arg(long)]
     pub(super) keep_secrets: bool,
+    /// Where your copies of the key file or the shares are [default: KEY.secrets]
+    #[arg(long, value_name = "PATH", conflicts_with = "keep_secrets")]
+    pub(super) copy: Option<PathBuf>,
+    /// For a key that is retired already: delete them, although they may be the last ones
+    #[arg(long, conflicts_with_all = ["keep_secrets", "copy"])]
+    pub(super) delete_without_copy: bool,
     #[command(flatten)]
     pub(super) confirm: ConfirmArgs,
 }
@@ -92,10 +110,10 @@ impl Options {
         }
 
         let options = Self { history, ..parse(script, &own)? };
+        let is_move =
+            !(options.update || options.check.is_some() || options.copy_shares || options.delete_old_shares);
         match options.history.first() {
-            Some(word) if options.update || options.check.is_some() => {
-                Err(TaskError::Usage(format!("--update and --check do not take {word:?}")))
-            }
+            Some(word) if !is_move => Err(TaskError::Usage(format!("only the move of a key takes {word:?}"))),
             _ => Ok(options),
         }
     }

@@ -1,4 +1,4 @@
-//! `interlock key-probe`: the checks of `add-KEY` that only the machine itself can make.
+//! `interlock key-probe`: the checks of `add-KEY` and `remove-KEY` that only the machine itself can make.
 
 use super::error::{NodeProblem, TaskError};
 use crate::error::{CliError, codes};
@@ -6,7 +6,7 @@ use crate::output;
 use clap::Subcommand;
 use interlock_command::config::ConfigFile;
 use interlock_command::signer::chain_dir;
-use interlock_signer::{NodeHome, SignerConfig, check_reach};
+use interlock_signer::{NodeHome, SignerConfig, check_reach, old_shares};
 use interlock_tls::credentials;
 use std::path::{Path, PathBuf};
 
@@ -33,12 +33,22 @@ pub(crate) enum ProbeCommand {
         #[arg(long)]
         service: String,
     },
+    /// Print the old shares beside a share file
+    OldShares {
+        /// The share file
+        #[arg(long)]
+        file: PathBuf,
+    },
 }
 
 pub(crate) async fn run(command: &ProbeCommand) -> Result<(), CliError> {
     match command {
         ProbeCommand::Signer { key, config, chain_file } => Box::pin(signer(key, config, chain_file)).await,
         ProbeCommand::Node { home, service } => output::data(&node(home, service)?),
+        ProbeCommand::OldShares { file } => {
+            let found = old_shares(file).map_err(|error| TaskError::file(file, error))?;
+            output::data(&found.iter().map(|path| format!("{}\n", path.display())).collect::<String>())
+        }
     }
 }
 

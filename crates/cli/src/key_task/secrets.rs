@@ -1,5 +1,6 @@
 //! The directory `KEY.secrets` on the operator's machine, and which of its files each signer gets.
 
+use super::copies::{Copies, Original};
 use super::error::{NodeProblem, TaskError};
 use super::machine::{Machine, threshold_of};
 use super::node::Node;
@@ -7,6 +8,7 @@ use super::shell::Word;
 use super::signers::Delivery;
 use super::{Task, files_of};
 use crate::error::CliError;
+use crate::git_ignore;
 use crate::new_files::{NewFile, create_all, create_directory, sync_directory};
 use crate::pki::PkiError;
 use interlock_core::PublicKey;
@@ -15,6 +17,7 @@ use interlock_signer::{check_share_files, public_half, split_key_file};
 use sha2::{Digest as _, Sha256};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
 const SHARES: &str = "shares";
 
@@ -33,6 +36,29 @@ pub(super) fn public_key_in(file: &Path) -> Option<PublicKey> {
 /// As `sha256sum` prints it.
 pub(super) fn digest_of(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
+}
+
+/// `None`: the host has no such file, or an empty one.
+pub(super) async fn original(task: &Task, host: &str, path: &str) -> Result<Option<Original>, TaskError> {
+    let printed = task.shell.call("digest", host, &[path]).await?;
+    let digest = printed.split_whitespace().next().filter(|digest| *digest != digest_of(b""));
+    Ok(digest.map(|digest| Original {
+        host: host.to_owned(),
+        path: path.to_owned(),
+        digest: digest.to_owned(),
+    }))
+}
+
+/// Copies a secret of a host. The file is empty if the host has none.
+async fn fetch(task: &Task, host: &str, from: &str, to: &Path) -> Result<(), TaskError> {
+    let to = to.to_string_lossy();
+    task.shell.call_with("fetch", host, &[Word::Remote(from), Word::Quoted(&to)], "").await.map(drop)
+}
+
+/// Makes the place for a secret that [`create_all`] does not write.
+fn prepare(path: &Path) -> Result<(), TaskError> {
+    let prepared = create_directory(directory_of(path)).and_then(|()| git_ignore::add_secret(path));
+    prepared.map_err(|error| TaskError::file(path, error))
 }
 
 fn file_name(path: &str) -> &OsStr {
@@ -64,13 +90,11 @@ impl Secrets {
         expected: Option<&PublicKey>,
     ) -> Result<Option<PublicKey>, TaskError> {
         let failed = |error| TaskError::file(&self.directory, error);
-        create_directory(&self.directory).map_err(failed)?;
+        prepare(&self.directory)?;
+        prepare(&self.key_file)?;
         let draft = tempfile::NamedTempFile::new_in(&self.directory).map_err(failed)?;
         let from = node.settings.key_file.to_string_lossy();
-        let to = draft.path().to_string_lossy();
-        task.shell
-            .call_with("fetch", &node.place.host, &[Word::Remote(&from), Word::Quoted(&to)], "")
-            .await?;
+        fetch(task, &node.place.host, &from, draft.path()).await?;
 
         // An unreadable file could still be the key, so only an empty one counts as gone.
         let found = match public_half(draft.path()) {
@@ -109,17 +133,51 @@ impl Secrets {
             |directory: &Path| machines.iter().map(|it| share_path(directory, it)).collect::<Vec<_>>();
 
         if !shares.exists() {
-            let draft = self.directory.join("draft");
-            let _if_any = std::fs::remove_dir_all(&draft);
+            let draft = self.draft()?;
             let made = split_key_file(&self.key_file, threshold, machines.len()).map_err(CliError::Shares)?;
-            for (path, text) in files_in(&draft).into_iter().zip(&made.texts) {
+            for (path, text) in files_in(draft.path()).into_iter().zip(&made.texts) {
                 let directory = directory_of(&path).to_owned();
                 create_directory(&directory).map_err(|error| TaskError::file(&directory, error))?;
                 create_all(&directory, &[NewFile { path, mode: 0o600, text }]).map_err(PkiError::from)?;
             }
-            rename(&draft, &shares)?;
+            rename(draft.path(), &shares)?;
         }
         check_share_files(&files_in(&shares), threshold).map(drop).map_err(CliError::Shares)
+    }
+
+    /// Copies the share of each machine, and returns their directory. `originals` are in the order of the machines.
+    pub(super) async fn fetch_shares(
+        &self,
+        task: &Task,
+        machines: &[Machine],
+        originals: &[Original],
+    ) -> Result<PathBuf, TaskError> {
+        let shares = self.directory.join(SHARES);
+        let has_all = |place: &Path| Copies::read(place, originals).cover(originals, self.threshold).is_ok();
+        if has_all(&shares) {
+            return Ok(shares);
+        }
+
+        let draft = self.draft()?;
+        for (machine, Original { host, path, .. }) in machines.iter().zip(originals) {
+            let file = share_path(draft.path(), machine);
+            prepare(&file)?;
+            fetch(task, host, path, &file).await?;
+            sync_directory(directory_of(&file)).map_err(|error| TaskError::file(&file, error))?;
+        }
+        if !has_all(draft.path()) {
+            return Err(TaskError::SharesDoNotFit);
+        }
+        self.outdate_shares()?;
+        rename(draft.path(), &shares)?;
+        Ok(shares)
+    }
+
+    /// A directory for shares that are not complete yet.
+    fn draft(&self) -> Result<TempDir, TaskError> {
+        prepare(&self.directory)?;
+        let made = create_directory(&self.directory).and_then(|()| TempDir::new_in(&self.directory));
+        made.map_err(|error| TaskError::file(&self.directory, error))
     }
 
     /// No later run may give one of the old shares to a signer.

@@ -172,6 +172,9 @@ fn a_move_needs_a_proof_and_passes_the_signing_history_on() {
         "--fenced --service s",
         "--update --yes",
         "--fenced --new-shares",
+        "--update --new-shares --delete-old-shares",
+        "--copy-shares --delete-old-shares",
+        "--update --copy a",
         "--validator a:/b --new-shares",
     ] {
         read(wrong).expect_err(wrong);

@@ -104,8 +104,9 @@ async fn reshare(task: &Task, machines: &[Machine]) -> Result<(), TaskError> {
     if !matches!(fingerprints[..], [Some(_)]) {
         return Err(TaskError::SharesDiffer);
     }
-    output::note(
-        "store an encrypted copy of each new share; then destroy the old ones, also the files *.old* on the signers",
-    );
+    output::note(&format!(
+        "the old shares are still on the signers. Next, run `sh {0} --copy-shares` and `sh {0} --delete-old-shares`",
+        shell.script.display()
+    ));
     started.map(drop)
 }

@@ -23,6 +23,8 @@ copies() { on "$1" "grep -RlZF '$3' $2/config | xargs -0r grep -l '\"priv_key\"'
 probe_signer() { on "$1" "$service key-probe signer --key=$name --config $etc/signer.toml --chain-file $chain_file.part"; }
 # probe_node HOST HOME UNIT: prints the chain ID.
 probe_node() { on "$1" "systemctl cat $3 >/dev/null && interlock key-probe node --home $2 --service $3"; }
+# old_shares HOST PATH
+old_shares() { on "$1" "! test -e $2 || interlock key-probe old-shares --file $2"; }
 # read_validator HOST HOME [OPTION]
 read_validator() { on "$1" "interlock key read-validator --home $2 ${3-}"; }
 
@@ -58,8 +60,10 @@ signer() { to=$1; shift; on "$to" "systemctl $* interlock-signer"; }
 switch_node() { on "$1" "mv $3.part $3 && systemctl restart $2 && systemctl enable $2"; }
 start_node() { on "$1" "systemctl enable --now $2"; }
 reshare() { on "$1" "$service key-file reshare --key=$name --config $etc/signer.toml --output json"; }
-# delete HOST PATH...: also old shares.
-delete() { to=$1; shift; on "$to" "for f in $*; do rm -f \$f \$f.part \$f.old \$f.old[0-9]* || exit; done"; }
+# delete_old_shares HOST DIGEST_OF_COPY: only if each set of shares signs.
+delete_old_shares() { on "$1" "$service key-file check-shares --key=$name --config $etc/signer.toml --wait 10 --delete-old-shares $2 >&2"; }
+# delete HOST PATH...
+delete() { to=$1; shift; on "$to" "rm -f $*"; }
 
 umask 077
 if [ "${1-}" = --call ]; then

@@ -77,6 +77,7 @@ if [ -n "$reshare" ]; then
     done
     trap hang_up EXIT && start
     announce --for 2m --reason "new shares" --config "$operator" -- $reshare
+    echo "the old shares of $reshare are still on the signers: see 'Delete the old shares' in docs/operating/split-keys.md"
 fi
 if [ -n "$has_keys" ] && ! signer_runs "$host"; then start_signer "$host"; fi
 [ -z "$missed" ] || fail "$host is installed, but these machines were not updated:$missed. Repeat this command"

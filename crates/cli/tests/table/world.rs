@@ -102,12 +102,17 @@ impl World {
     }
 
     pub(crate) fn run(&self, line: &str) -> Output {
+        self.command(line).output().unwrap()
+    }
+
+    pub(crate) fn command(&self, line: &str) -> Command {
         // The judge reads the `status` of this release.
         let program =
             if line.starts_with("status") { PROGRAM.as_ref() } else { self.files.program.as_path() };
         let mut command = Command::new(program);
         command.args(line.split_whitespace()).current_dir(&self.files.home);
-        command.env("INTERLOCK_CONFIG", self.files.operator_config()).output().unwrap()
+        command.env("INTERLOCK_CONFIG", self.files.operator_config());
+        command
     }
 
     #[track_caller]

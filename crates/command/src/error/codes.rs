@@ -144,7 +144,7 @@ codes! {
     230 VALIDATOR_KEYS_UNUSABLE Usage "nothing was changed; fix the first key named above, then retry";
     250 SOME_KEYS_REFUSED Refused "fix the cause of each refusal, then run the same command again; the other keys are done";
     260 SCRIPT_STOPPED Refused "fix the cause above, then run the script again";
-    270 VALIDATOR_IN_SET Refused "if this is the wrong key, unfreeze it; otherwise leave the set first, export the key, or add --even-if-in-set";
+    270 VALIDATOR_IN_SET Refused "if this is the wrong key, unfreeze it; else leave the set, export its signing history, or add --even-if-in-set";
 }
 
 #[cfg(test)]

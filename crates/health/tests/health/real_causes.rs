@@ -53,6 +53,7 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         }
         StoreTooSmall => (SIGNERS, "a_key_store_is_too_small_for_a_large_block"),
         SharesMissing | TooFewShares => (SIGNERS, "the_cosigners_of_a_split_key_fail"),
+        OldShares => (SIGNERS, "old_shares_stay_until_the_new_ones_work_and_have_copies"),
         FeeRecipientRefused => {
             (SIGNERS, "the_operator_of_a_running_signer_allows_an_exit_and_a_fee_recipient")
         }

@@ -1,13 +1,14 @@
 //! The share files of one `[[key]]` section while new shares are made: `FILE` is in use, `FILE.new` is pending, and
-//! `FILE.old`, `FILE.old2` and so on wait for the operator to destroy them.
+//! `FILE.old`, `FILE.old2` and so on wait until the operator has proved the new share.
 //!
 //! Invariant: no share file is overwritten. Only [`ShareFiles::withdraw`] deletes one.
 
 use super::offline::read_share;
 use super::place::ShareFile;
-use crate::KeyFileError;
+use crate::{KeyFileError, share_in};
 use interlock_disk::{Disk, DiskError, directory_of, read_all, replace_file};
 use interlock_shares::Share;
+use std::io;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -30,6 +31,27 @@ impl ShareFile {
         }
         Ok(())
     }
+}
+
+/// The shares that `reshare` has left beside this share file. A file with such a name but another content could be the
+/// last copy of another key, so it does not count.
+pub fn old_shares(file: &Path) -> io::Result<Vec<PathBuf>> {
+    let file = file.canonicalize()?;
+    let is_old =
+        |end: &str| end.strip_prefix("old").is_some_and(|rest| rest.bytes().all(|it| it.is_ascii_digit()));
+    let key_of = |path: &Path| share_in(path).map(|(public_key, _)| public_key);
+
+    let mut found = Vec::new();
+    for entry in directory_of(&file).read_dir()? {
+        let path = entry?.path();
+        let end = path.extension().and_then(|end| end.to_str()).unwrap_or_default();
+        let has_name = path.with_extension("") == file && (end == "new" || is_old(end));
+        if has_name && key_of(&path).is_some_and(|key| Some(key) == key_of(&file)) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    Ok(found)
 }
 
 /// A section with its shares, as they were at the start of the command.

@@ -9,7 +9,7 @@ pub(crate) mod cosigner;
 #[cfg(test)]
 mod cosigning_tests;
 pub(crate) mod deal;
-mod deal_files;
+pub(crate) mod deal_files;
 mod deal_plan;
 pub(crate) mod describe;
 pub(crate) mod give;

@@ -160,6 +160,11 @@ impl KeyBoard {
         self.reporter.change_key(self.key, |report| report.is_cosigner_only = true);
     }
 
+    /// Reports whether shares of an earlier split are on this machine.
+    pub fn set_old_shares(&self, has_old_shares: bool) {
+        self.reporter.change_key(self.key, |report| report.has_old_shares = has_old_shares);
+    }
+
     /// Reports how the cosigners answer, until the key is closed.
     pub async fn follow_shares(self, mut shares: watch::Receiver<Shares>) {
         loop {

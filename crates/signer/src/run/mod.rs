@@ -27,7 +27,7 @@ use interlock_client::{Channels, Closed};
 use interlock_core::{Holder, KeyName};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
-use interlock_keystores::{Cosigner, StoredKey, keep_token};
+use interlock_keystores::{Cosigner, KeyPlace, StoredKey, keep_token};
 use interlock_lease_engine::start::{Start, Started};
 use leased_keys::LeasedKeys;
 use ports::{Adapters, Port, Ports};
@@ -216,6 +216,12 @@ impl Signer {
         }
         if !signer.has_nodes {
             signer.health.set_cosigner_only();
+        }
+        if let KeyPlace::Share(share) = &section.place {
+            let board = signer.health.clone();
+            tasks.spawn(split_keys::report_old_shares(share.file.clone(), move |any| {
+                board.set_old_shares(any)
+            }));
         }
 
         let shares = shares.map(|watermark| Arc::new(Mutex::new(watermark)));

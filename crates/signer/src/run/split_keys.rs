@@ -9,10 +9,11 @@ use interlock_core::{KeyId, KeyName, SignerId};
 use interlock_gate::SchemeKey;
 use interlock_gate::watermark::Watermark;
 use interlock_keystores::{
-    Cosigner, Given, Link, Service, SplitKey, StoredKey, keep_describing, serve_cosigners,
+    Cosigner, Given, Link, Service, SplitKey, StoredKey, keep_describing, old_shares, serve_cosigners,
 };
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,6 +21,7 @@ use tokio::task::JoinSet;
 
 /// If the leader has not answered for this long, the lease may have moved unnoticed.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(3);
+const OLD_SHARES_EVERY: Duration = Duration::from_secs(5);
 
 /// The other signers, and what this one does for them.
 #[derive(Clone, Default)]
@@ -104,6 +106,17 @@ impl Cosigning {
         background.spawn(signer.health.clone().follow_shares(split.shares()));
         background.spawn(Arc::clone(split).keep_trying());
         background.spawn(Arc::clone(split).keep_surveying());
+    }
+}
+
+/// Runs until its task is aborted. If the directory cannot be read, the last report stays.
+pub(super) async fn report_old_shares(file: PathBuf, report: impl Fn(bool)) {
+    loop {
+        let file = file.clone();
+        if let Ok(found) = interlock_host::try_blocking(move || old_shares(&file)).await {
+            report(!found.is_empty());
+        }
+        tokio::time::sleep(OLD_SHARES_EVERY).await;
     }
 }
 

@@ -96,7 +96,7 @@ pub(crate) struct KeyUnfreezeAllArgs {
     #[arg(long, value_name = "REASON")]
     pub(crate) frozen_for: String,
     /// The keys signed nothing elsewhere since they were frozen, or you imported it. Without this option, a key that
-    /// was exported or that a signer gave up stays frozen until an import raises it
+    /// a signer gave up, or whose signing history was exported, stays frozen until an import raises it
     #[arg(long)]
     pub(crate) signed_nothing_elsewhere: bool,
 }

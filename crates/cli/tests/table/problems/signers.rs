@@ -15,6 +15,7 @@ use interlock_testkit::vault;
 use interlock_testkit::wait::until;
 use interlock_toychain::Signer as _;
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};
 
@@ -165,6 +166,44 @@ fn the_cosigners_of_a_split_key_fail() {
 
     world.raises(&[Problem::SharesMissing], |world| world.machines[GAMMA].kill());
     world.raises(&[Problem::TooFewShares], |world| world.machines[BETA].kill());
+}
+
+#[test]
+fn old_shares_stay_until_the_new_ones_work_and_have_copies() {
+    let mut world = World::with_key(Kind::Split, 1);
+    let all = [ALPHA, BETA, GAMMA];
+    all.into_iter().for_each(|index| world.add_machine(index));
+    world.is_well();
+
+    world.raises(&[Problem::OldShares], |world| {
+        all.into_iter().for_each(|index| world.machines[index].stop());
+        let reshare = |name| format!("key-file reshare --key val --config {name}/signer.toml");
+        let mut running =
+            ["alpha", "beta", "gamma"].map(|name| world.command(&reshare(name)).spawn().unwrap());
+        assert!(running.iter_mut().all(|process| process.wait().unwrap().success()));
+        all.into_iter().for_each(|index| world.start_machine(index));
+    });
+
+    let delete = |world: &World, name: &str, copy: &str| {
+        let digest = hex::encode(Sha256::digest(world.read(&format!("shares/{name}/{copy}"))));
+        format!(
+            "key-file check-shares --key val --config {name}/signer.toml --wait 5 --delete-old-shares {digest}"
+        )
+    };
+    world.is_refused(&delete(&world, "alpha", "share.json.old"));
+    world.machines[GAMMA].kill();
+    assert!(!world.run(&delete(&world, "alpha", "share.json")).status.success());
+    assert!(world.files.home.join("shares/alpha/share.json.old").exists());
+    world.start_machine(GAMMA);
+
+    world.files.write("shares/alpha/share.json.old2", "another secret").unwrap();
+    world.ends(&[Problem::OldShares], |world| {
+        for name in ["alpha", "beta", "gamma"] {
+            until("the deletion", || world.run(&delete(world, name, "share.json")).status.success());
+        }
+    });
+    assert_eq!(world.read("shares/alpha/share.json.old2"), "another secret");
+    world.is_well();
 }
 
 #[test]
