@@ -114,14 +114,18 @@ fn configuration(files: &Files) -> String {
 }
 
 /// Removes the files that a key manager wrote for a key, if they exist. Durable when it returns.
+///
+/// The keystore may be the last copy of the key. So it only gets a name that no program loads. Without its password, it
+/// cannot sign here.
 pub fn remove_keystore(disk: &dyn Disk, folder: &Path, key: &PublicKey) -> Result<(), DiskError> {
+    let make_durable = |change: Result<(), DiskError>| match change {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => disk.sync_dir(folder),
+    };
     for Files { configuration, keystore, password } in Files::of_all_releases(folder, key) {
-        for file in [configuration, keystore, password] {
-            match disk.remove(&file) {
-                Err(error) if !error.is_not_found() => return Err(error),
-                _ => disk.sync_dir(folder)?,
-            }
-        }
+        make_durable(disk.remove(&configuration))?;
+        make_durable(disk.rename(&keystore, &keystore.with_extension("json.deleted")))?;
+        make_durable(disk.remove(&password))?;
     }
     Ok(())
 }

@@ -29,6 +29,7 @@ fn adopt(folder: &Path, key: &PublicKey, name: &str, configuration: &str) -> boo
     let keystore = loaded.keys[key].keystore.clone().unwrap();
     let is_adopted = is_managed(folder, key, &keystore) && !has_other_configuration(folder, key);
     remove_keystore(&RealDisk, folder, key).unwrap();
+    std::fs::remove_file(folder.join(format!("{name}.json.deleted"))).unwrap();
     assert_eq!(std::fs::read_dir(folder).unwrap().count(), 0);
     is_adopted
 }
@@ -91,7 +92,7 @@ fn a_keystore_that_a_key_manager_adds_is_loaded_until_it_is_removed() {
         remove_keystore(&disk, folder.path(), &keys[0]).unwrap();
         assert_eq!(load(folder.path()).keys.into_keys().collect::<Vec<_>>(), [keys[1].clone()]);
     }
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3);
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 3 + 1, "one key, and one kept keystore");
 }
 
 /// The file can contain the only copy of another private key. So it must not be removed with the key above.
@@ -224,6 +225,10 @@ fn after_a_power_cut_no_configuration_names_a_missing_file_and_each_success_coun
             assert!(!found[0] || found == [true; 3], "{case}: {found:?}");
             assert!(!is_done || found == [adds; 3], "{case}: {found:?}");
             assert!(is_done || cut < 29, "{case}");
+
+            let kept = Path::new(KEYS).join(name(&public_key(PBKDF2)) + ".json.deleted");
+            let is_kept = disk.contents(&kept).is_some_and(|text| text == PBKDF2.as_bytes());
+            assert!(adds || found[1] || is_kept, "{case}: the last copy of the key is lost");
         }
     }
 }
