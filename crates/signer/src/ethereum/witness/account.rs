@@ -42,6 +42,11 @@ impl Roster {
             next_epoch: None,
         }
     }
+
+    /// Whether the nodes differ about the attestation of a key.
+    fn is_disputed(&self, note: &EpochNote) -> bool {
+        note.validators.len() < self.keys.len()
+    }
 }
 
 /// What became of one slot.
@@ -92,7 +97,11 @@ impl Accountant {
                 witness.unread_epochs.fetch_add(1, Ordering::Relaxed);
                 continue;
             };
-            witness.unread_epochs.store(0, Ordering::Relaxed);
+            if roster.is_disputed(&note) {
+                witness.unread_epochs.fetch_add(1, Ordering::Relaxed);
+            } else {
+                witness.unread_epochs.store(0, Ordering::Relaxed);
+            }
             if let Err(error) = self.record(&witness, &roster, note).await {
                 tracing::warn!("witness: cannot record epoch {newest}: {error}");
             }
@@ -121,7 +130,7 @@ impl Accountant {
             }
         }
         send(witness, &newest).await?;
-        self.disputed_epoch = (newest.validators.len() < roster.keys.len()).then_some(newest.epoch);
+        self.disputed_epoch = roster.is_disputed(&newest).then_some(newest.epoch);
         Ok(())
     }
 
@@ -131,8 +140,8 @@ impl Accountant {
         let network = &roster.network;
         let Slot(first_slot) = network.first_slot_of(EthereumEpoch(epoch));
         let slots = Vec::from_iter(first_slot..first_slot.saturating_add(network.slots_per_epoch()));
-        let mut attestations = Poll::new(&roster.keys, Option::is_none);
-        let mut proposals = Poll::new(&slots, |outcome| matches!(outcome, SlotOutcome::Made(_)));
+        let mut attestations = Poll::new(&roster.keys);
+        let mut proposals = Poll::new(&slots);
 
         for (source, view) in self.sources.iter().zip(&roster.views) {
             let Some(validators) = view else { continue };

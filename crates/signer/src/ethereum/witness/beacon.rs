@@ -41,6 +41,8 @@ pub(crate) struct Beacon {
     pub(super) validators: Arc<Validators>,
     /// Whether the node was [`Condition::Sound`] when it gave them.
     pub(super) is_sound: bool,
+    /// The newest epochs in a row in which it was not sound.
+    pub(super) skipped_epochs: usize,
 }
 
 /// How far a synced node is believed.
@@ -167,7 +169,7 @@ impl Beacon {
             reuse: true,
         };
         let client = Client::new(target_of(url)?, &settings).map_err(|error| error.to_string())?;
-        Ok(Self { client, validators: Arc::default(), is_sound: false })
+        Ok(Self { client, validators: Arc::default(), is_sound: false, skipped_epochs: 0 })
     }
 
     /// Returns `data` of the answer. With a body, the request is a POST. `None`: the status is 404.

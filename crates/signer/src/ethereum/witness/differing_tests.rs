@@ -36,10 +36,6 @@ impl Kind {
         matches!(self, Self::Honest | Self::NoRewards | Self::NoBlocks)
     }
 
-    fn is_sound(self) -> bool {
-        self.is_truthful() || self == Self::Liar
-    }
-
     fn is_heard(self) -> bool {
         !matches!(self, Self::Down | Self::Behind)
     }
@@ -143,8 +139,7 @@ impl Case {
         }
 
         let note = note.unwrap_or_else(|| panic!("{name}"));
-        let first = self.kinds.iter().find(|kind| kind.is_sound());
-        if (honest >= 1 && !has_liar) || (honest >= 2 && first == Some(&Kind::Honest)) {
+        if (honest >= 1 && !has_liar) || honest >= 2 {
             assert_eq!((&note.validators, note.has_proposals), (&truth, true), "{name}");
             return if has_liar { "outvoted" } else { "exact" };
         }
@@ -154,14 +149,11 @@ impl Case {
 
         for (index, real) in truth.iter().enumerate() {
             let found = note.validators.iter().find(|it| it.key == real.key);
-            let is_done = found.is_some_and(|it| it.absence.is_none());
-            assert!(is_done || real.absence.is_some(), "{name}: {index} has attested");
+            assert!(found.is_some() || has_liar, "{name}: {index} is unknown without a dispute");
             let Some(found) = found else { continue };
-            assert!(found.absence == real.absence || (has_liar && is_done), "{name}: {index}");
-
-            let is_true = |it: &Proposal| real.proposals.contains(it) || (has_liar && it.is_made);
-            assert!(found.proposals.iter().all(is_true), "{name}: {index}");
-            assert!(has_liar || !note.has_proposals || found == real, "{name}: {index}");
+            assert_eq!(found.absence, real.absence, "{name}: {index}");
+            assert!(found.proposals.iter().all(|it| real.proposals.contains(it)), "{name}: {index}");
+            assert!(!note.has_proposals || found == real, "{name}: {index}");
         }
         if note.has_proposals { "no false miss" } else { "unknown proposals" }
     }
@@ -238,11 +230,10 @@ async fn one_node_spoils_no_account_and_hides_no_danger() {
         let note = Accountant::new(&urls).unwrap().read(&roster, READ).await;
         *checked.entry(case.judge_account(note)).or_insert(0) += 1;
 
-        // The rewards cost most. So only a miss makes a second node build a state.
-        let has_miss = (0..KEYS).any(|index| case.true_duties(index).absence == Some(Absence::Missed));
+        // The rewards cost most. So only a dispute makes a third node build a state.
         let asked: usize = servers[..urls.len()].iter().map(|server| server.asked("rewards")).sum();
         let is_clear = case.count(&[Kind::Liar, Kind::NoRewards]) == 0;
-        assert!(!is_clear || asked <= 1 + usize::from(has_miss), "{}", case.name);
+        assert!(!is_clear || asked <= 2, "{}", case.name);
     }
     assert!(checked.len() == 6 && checked.values().all(|count| *count >= 10), "{checked:?}");
 }

@@ -58,7 +58,7 @@ pub(super) struct Witness {
     begun: Mutex<BTreeMap<KeyId, (Option<u64>, bool)>>,
     /// Sound beacon nodes that answered about the newest epoch.
     answering: AtomicUsize,
-    /// The newest epochs in a row whose duties no node has given.
+    /// The newest epochs in a row whose duties no node has given, or about which the nodes differ.
     unread_epochs: AtomicUsize,
 }
 
@@ -164,7 +164,8 @@ impl Witness {
                     Ok(roster) => drop(rosters.send_replace(roster.map(Arc::new))),
                     Err(error) => tracing::warn!("witness: cannot report the standings: {error}"),
                 }
-                self.set_error(self.find_error(epoch.saturating_sub(1), &nodes).await);
+                let error = self.find_error(epoch.saturating_sub(1), &nodes).await;
+                self.set_error(error.or(describe_skipped(&nodes).as_deref()));
             }
             sleep(TICK).await;
         }
@@ -189,7 +190,7 @@ impl Witness {
             }
         }
         (self.unread_epochs.load(Ordering::Relaxed) >= UNREAD_EPOCHS_MAX).then_some(
-            "no beacon node gives attestation rewards, so reports lack the uptime: add another, or set uptime = false",
+            "its beacon nodes give no attestation rewards, or disagree, so reports lack the uptime: add another, or set uptime = false",
         )
     }
 
@@ -209,6 +210,7 @@ impl Witness {
                 Ok(()) => node.liveness(epoch, keys).await,
                 Err(error) => Err(error),
             };
+            node.skipped_epochs = if node.is_sound { 0 } else { node.skipped_epochs + 1 };
             match liveness {
                 Ok(answer) => {
                     answers.push(answer);
@@ -292,6 +294,12 @@ impl Witness {
         let answer = self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;
         answer.map_err(|error| error.to_string())
     }
+}
+
+/// While a node is skipped, another one can write the account alone.
+fn describe_skipped(nodes: &[Beacon]) -> Option<String> {
+    let number = 1 + nodes.iter().position(|node| node.skipped_epochs >= UNREAD_EPOCHS_MAX)?;
+    Some(format!("its witness skips beacon node {number}, so fewer nodes check the reports: see its log"))
 }
 
 /// Any node can show a slashing, also a doubtful one. `None`: no node does, and no node is sound.

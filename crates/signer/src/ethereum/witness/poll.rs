@@ -1,21 +1,20 @@
 //! Decides what the account records if beacon nodes differ. Pure.
 //!
-//! A node on a wrong chain lacks duties, but only a liar invents one. So one node is enough to show that a duty was
-//! done, and the others are spared the work. Any other answer stays open until a second node agrees.
+//! A node on a minority fork lacks duties that the chain has, and shows duties that the chain lacks. So each answer
+//! stays open until a second node agrees.
 
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
 pub(super) struct Poll<'a, Duty, Answer> {
     duties: &'a [Duty],
-    is_done: fn(&Answer) -> bool,
     /// Of each node that has answered, in the order of `beacon_nodes`.
     answers: Vec<BTreeMap<Duty, Answer>>,
 }
 
 impl<'a, Duty: Copy + Ord, Answer: Copy + Eq> Poll<'a, Duty, Answer> {
-    pub(super) fn new(duties: &'a [Duty], is_done: fn(&Answer) -> bool) -> Self {
-        Self { duties, is_done, answers: Vec::new() }
+    pub(super) fn new(duties: &'a [Duty]) -> Self {
+        Self { duties, answers: Vec::new() }
     }
 
     /// The duties about which the next node must be asked.
@@ -36,15 +35,13 @@ impl<'a, Duty: Copy + Ord, Answer: Copy + Eq> Poll<'a, Duty, Answer> {
     /// If only one node answers, it is believed. Otherwise a stack that fails together with its node would raise no
     /// alarm.
     pub(super) fn result(&self, duty: Duty) -> Option<Answer> {
-        let done = || self.answers_about(duty).find(self.is_done);
         let only = || self.answers_about(duty).next().filter(|_| self.answers_about(duty).count() == 1);
-        self.settled(duty).or_else(done).or_else(only)
+        self.settled(duty).or_else(only)
     }
 
     fn settled(&self, duty: Duty) -> Option<Answer> {
         let is_repeated = |answer: &Answer| self.answers_about(duty).filter(|it| it == answer).count() >= 2;
-        let first = self.answers_about(duty).next();
-        first.filter(self.is_done).or_else(|| self.answers_about(duty).find(is_repeated))
+        self.answers_about(duty).find(is_repeated)
     }
 
     fn answers_about(&self, duty: Duty) -> impl Iterator<Item = Answer> {
