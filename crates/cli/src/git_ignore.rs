@@ -43,7 +43,16 @@ pub(crate) fn add_secret(path: &Path) -> io::Result<()> {
 
 /// For a directory whose secrets a command only reads. It may be read-only, which matters only in a repository.
 pub(crate) fn protect(directory: &Path) {
-    let Err(error) = extend(directory, None) else { return };
+    extend_or_warn(directory, None);
+}
+
+/// The same for a secret to which the operator has given a name.
+pub(crate) fn protect_file(path: &Path) {
+    extend_or_warn(directory_of(path), Some(&path.file_name().unwrap_or_default().to_string_lossy()));
+}
+
+fn extend_or_warn(directory: &Path, name: Option<&str>) {
+    let Err(error) = extend(directory, name) else { return };
     let real = directory.canonicalize().unwrap_or_default();
     if real.ancestors().any(|above| above.join(".git").exists()) {
         let file = directory.join(FILE);
@@ -131,6 +140,7 @@ mod tests {
         fn git_takes_all_but_the_secret_whatever_its_name_is(
             name in "(node-|ca|share)?[a*?!# \\\\\\[\\]\n]{0,3}(\\.key|\\.json|x| )",
             own_lines in prop::sample::subsequence(vec!["# mine", "!*.key", "!*.json", "ignored"], 0..=4),
+            is_given: bool,
             end in prop::sample::select(vec!["\n", "\r\n"]),
         ) {
             if !interlock_testkit::software::has_or_skip(&["git"]) {
@@ -146,7 +156,12 @@ mod tests {
             }
 
             let path = directory.join(&name);
-            create_all(directory, &[NewFile { path: path.clone(), mode: 0o600, text: "secret" }]).unwrap();
+            if is_given {
+                fs::write(&path, "secret").unwrap();
+                protect_file(&path);
+            } else {
+                create_all(directory, &[NewFile { path: path.clone(), mode: 0o600, text: "secret" }]).unwrap();
+            }
             fs::write(crate::new_files::draft_of(&path), "secret").unwrap();
             git(directory, "init -q");
             git(directory, "add -A");

@@ -125,6 +125,7 @@ impl<'a> Move<'a> {
             if !file.is_file() {
                 return Err(TaskError::file(file, "it is no file").into());
             }
+            crate::git_ignore::protect_file(file);
             if let Some(found) = public_key_in(file)
                 && *known.get_or_insert(found.clone()) != found
             {

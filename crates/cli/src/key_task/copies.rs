@@ -45,7 +45,7 @@ pub(super) struct Split {
 }
 
 impl Copies {
-    /// Reads a file, or all files below a directory. A file that cannot be read is no copy.
+    /// Reads a file, or all files below a directory. A link in it, or an unreadable file, is no copy.
     pub(super) fn read(place: &Path, originals: &[Original]) -> Self {
         let mut paths = Vec::new();
         list(place, DEPTH_MAX, &mut paths);
@@ -120,7 +120,9 @@ fn list(place: &Path, depth: usize, found: &mut Vec<PathBuf>) {
     if metadata.is_file() && metadata.len() <= FILE_BYTES_MAX {
         found.extend(place.canonicalize());
     } else if metadata.is_dir() && depth > 0 {
-        for entry in place.read_dir().into_iter().flatten().flatten() {
+        // A link may lead to an original under another name, for example on a mounted disk of a signer.
+        let entries = place.read_dir().into_iter().flatten().flatten();
+        for entry in entries.filter(|entry| !entry.path().is_symlink()) {
             list(&entry.path(), depth - 1, found);
         }
     }

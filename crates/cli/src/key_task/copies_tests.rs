@@ -77,3 +77,13 @@ fn a_file_is_no_copy_of_itself() {
     write(scratch.path(), "copy", "secret");
     assert!(is_covered());
 }
+
+#[test]
+fn a_link_to_the_mounted_disk_of_a_host_is_no_copy() {
+    let [mounted, own] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let path = write(mounted.path(), "key", "secret");
+    std::os::unix::fs::symlink(path, own.path().join("key")).unwrap();
+
+    let originals = [original("/etc/interlock/key", "secret")];
+    assert!(Copies::read(own.path(), &originals).cover(&originals, None).is_err());
+}
