@@ -178,7 +178,8 @@ pub(crate) async fn run_signer(
         // Filters and searches of operators contain this target.
         tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
-    let ended = run(signer.channels().clone(), pin!(permissions::follow(path, &signer, hangups))).await;
+    let ended =
+        run(signer.channels().clone(), pin!(permissions::follow(path, &config, &signer, hangups))).await;
     signer.shutdown().await;
     ended
 }

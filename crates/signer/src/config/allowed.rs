@@ -33,12 +33,15 @@ impl<'de, const BYTES: usize> Deserialize<'de> for Hex<BYTES> {
     }
 }
 
-/// For which values a final message is signed: `"refuse"`, `"allow"`, or a list.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// For which values a message is signed: `"refuse"`, `"allow"`, or a list.
+#[derive(Debug, Clone, Default, PartialEq, Eq, derive_more::Display)]
 pub enum Allowed<const BYTES: usize> {
     #[default]
+    #[display("refuse")]
     None,
+    #[display("allow")]
     All,
+    #[display("{} listed", _0.len())]
     Only(BTreeSet<Hex<BYTES>>),
 }
 

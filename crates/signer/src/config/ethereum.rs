@@ -67,8 +67,8 @@ pub struct EthereumConfig {
     pub exit_clients: Option<PathBuf>,
     /// The withdrawal credentials that a deposit may have.
     pub deposits: Allowed<32>,
-    /// The fee recipients of each key that `fee_recipients_file` lacks. Absent: any address.
-    pub fee_recipients: Option<Vec<Hex<20>>>,
+    /// The fee recipients of each key that `fee_recipients_file` lacks. Absent: none with that file, else any.
+    pub fee_recipients: Option<Allowed<20>>,
     /// Each line has a public key and its fee recipients.
     pub fee_recipients_file: Option<PathBuf>,
 }
@@ -193,13 +193,22 @@ impl EthereumConfig {
         if self.idle_timeout_s == 0 {
             return Err(wrong("idle_timeout_s is 0: give 1 or more"));
         }
+        self.check_exit_clients()?;
+        self.check_witness()?;
+        self.https.iter().try_for_each(HttpsConfig::check).map_err(wrong)
+    }
+
+    pub fn check_exit_clients(&self) -> Result<(), ConfigError> {
         if self.exit_clients.is_some() && self.https.as_ref().is_none_or(|https| https.any_client) {
             return Err(wrong(
                 "exit_clients needs https with known_clients or client_ca, to tell the clients apart",
             ));
         }
-        self.witness.iter().try_for_each(BeaconWitnessConfig::check).map_err(wrong)?;
-        self.https.iter().try_for_each(HttpsConfig::check).map_err(wrong)
+        Ok(())
+    }
+
+    pub(crate) fn check_witness(&self) -> Result<(), ConfigError> {
+        self.witness.iter().try_for_each(BeaconWitnessConfig::check).map_err(wrong)
     }
 
     pub(crate) fn resolve_paths(&mut self, directory: &Path) {

@@ -7,6 +7,7 @@ use crate::config::{ConfigError, SignerConfig};
 use crate::doctor::guard::GUARD;
 use crate::doctor::own_files::{DAMAGED_FIX, WATERMARK};
 use crate::doctor::{Finding, Severity, fork};
+use crate::ethereum::Permissions;
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
 use interlock_client::{GetKeyError, KeyState, TlsMaterial};
 use interlock_core::{Digest, KeyId, SignerId};
@@ -26,6 +27,10 @@ const KEYS: &str = "keys";
 /// Checks a configuration for the doctor. `interlock web3signer` gets the place of the keys on its command line. So the
 /// configuration of an enrolled signer may have no keys.
 pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
+    if let Some(ethereum) = &config.ethereum {
+        ethereum.check_witness()?;
+        Permissions::load(ethereum)?;
+    }
     match &config.ethereum {
         Some(ethereum) if !ethereum.folders()?.is_empty() => config.check_ethereum().map(drop),
         None if !journal_path(&config.state_dir).exists() => config.check(),

@@ -36,6 +36,7 @@ impl Effects {
     }
 
     pub(super) fn set_permissions(&self, permissions: Permissions) {
+        permissions.log();
         *self.permissions.lock() = permissions;
         self.report_settings(false);
     }

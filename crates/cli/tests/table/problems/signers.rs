@@ -220,6 +220,10 @@ fn the_beacon_nodes_of_a_signer_disagree_and_fail() {
     world.raises(&[Problem::ForkEpochDiffers], |world| {
         world.chain.beacon_nodes[1].view.lock().gloas_epoch = Some(epoch + 1);
     });
+    let lose_execution_client =
+        |world: &World, is_lost| world.chain.beacon_nodes[1].view.lock().el_offline = is_lost;
+    world.raises(&[Problem::BeaconsBlind], |world| lose_execution_client(world, true));
+    world.ends(&[Problem::BeaconsBlind], |world| lose_execution_client(world, false));
     world.raises(&[Problem::BeaconsBlind], |world| {
         world.chain.beacon_nodes.iter().for_each(|node| node.view.lock().is_syncing = true);
     });
@@ -249,6 +253,9 @@ fn the_operator_of_a_running_signer_allows_an_exit_and_a_fee_recipient() {
     let (line, _) = advice.split_once(" in [ethereum]").unwrap();
     set(&mut world, "[ethereum]", &format!("[ethereum]\n{line}\nfee_recipients_file = 'recipients'"));
     world.raises(&[Problem::SignerMisconfigured], |world| assert_eq!(ask(world, &exit).code(), 403));
+    let config = world.files.home.join("alpha/signer.toml");
+    let doctor = world.run(&format!("signer doctor --offline --config {}", config.display()));
+    assert!(String::from_utf8_lossy(&doctor.stderr).contains("fee_recipients_file"), "{doctor:?}");
 
     let list = world.files.home.join("alpha/recipients");
     world.ends(&[Problem::SignerMisconfigured], |_| std::fs::write(&list, format!("{key} {ours}")).unwrap());
@@ -264,6 +271,10 @@ fn the_operator_of_a_running_signer_allows_an_exit_and_a_fee_recipient() {
         std::fs::write(&list, format!("{key} {ours} {other}")).unwrap()
     });
     assert_eq!(ask(&world, &registration).code(), 200);
+
+    // Without HTTPS, the signer would not start again with this setting.
+    world.files.write("alpha/clients", "").unwrap();
+    world.raises(&[Problem::SignerMisconfigured], |world| set(world, line, "exit_clients = 'clients'"));
 }
 
 #[test]

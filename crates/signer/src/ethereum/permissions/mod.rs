@@ -5,7 +5,6 @@ mod refusals;
 
 pub(super) use refusals::RecipientRefusals;
 
-use super::EthereumError;
 use crate::config::{Allowed, ConfigError, EthereumConfig};
 use crate::http_server::fingerprints;
 use interlock_core::PublicKey;
@@ -52,8 +51,8 @@ pub(super) enum Forbidden {
     )]
     Deposit { withdrawal_credentials: [u8; 32] },
     #[error(
-        "this signer refuses the fee recipient {recipient} for this key: correct the validator client, or fee_recipients in \
-         [ethereum] of signer.toml"
+        "this signer refuses the fee recipient {recipient} for this key: correct the validator client, or allow the address with \
+         fee_recipients or fee_recipients_file"
     )]
     Recipient { recipient: Address },
     #[error("this signer signs no exit and no deposit while its settings have an error: see its log")]
@@ -62,7 +61,7 @@ pub(super) enum Forbidden {
 
 impl Permissions {
     /// Takes the settings, and reads the files that they name.
-    pub fn load(config: &EthereumConfig) -> Result<Self, EthereumError> {
+    pub fn load(config: &EthereumConfig) -> Result<Self, ConfigError> {
         let wrong = |problem: String| ConfigError::Ethereum { problem };
         let exits = match (&config.voluntary_exits, &config.exit_clients) {
             (keys, None) => Exits::OfKeys(keys.clone().unwrap_or_default()),
@@ -70,11 +69,21 @@ impl Permissions {
                 fingerprints(file).map_err(|error| wrong(format!("exit_clients: {error}")))?,
             ),
             (Some(_), Some(_)) => {
-                return Err(wrong("use either voluntary_exits or exit_clients".to_owned()).into());
+                return Err(wrong("use either voluntary_exits or exit_clients".to_owned()));
             }
         };
         let recipients = Recipients::load(config).map_err(|error| wrong(error.to_string()))?;
         Ok(Self { exits, deposits: config.deposits.clone(), recipients, is_outdated: false })
+    }
+
+    /// Shows in the log what is in force, because an older file can lift a limit.
+    pub(super) fn log(&self) {
+        let exits = match &self.exits {
+            Exits::OfKeys(keys) => keys.to_string(),
+            Exits::ForClients(clients) => format!("{} client(s)", clients.len()),
+        };
+        let fee_recipients = self.recipients.describe();
+        tracing::info!(exits, deposits = %self.deposits, fee_recipients, "permissions loaded");
     }
 
     /// Refuses all final messages from now on. The fee recipients stay, because blocks must not stop for a typo.

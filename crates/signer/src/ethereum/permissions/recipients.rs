@@ -1,6 +1,6 @@
 //! The fee recipients that each key may name.
 
-use crate::config::{EthereumConfig, Hex};
+use crate::config::{Allowed, EthereumConfig, Hex};
 use interlock_core::PublicKey;
 use interlock_messages::ethereum::{Address, parse_identifier};
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// Enough for 200,000 keys with one address each.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Recipients {
     of_key: BTreeMap<PublicKey, Vec<Address>>,
     /// `None`: the other keys may name any address.
@@ -19,8 +19,6 @@ pub(super) struct Recipients {
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecipientsError {
-    #[error("fee_recipients is empty: list at least one address, or remove the setting")]
-    NoAddress,
     #[error("fee_recipients_file: cannot read {}: {source}", path.display())]
     Unreadable { path: PathBuf, source: io::Error },
     #[error("fee_recipients_file: {} has no key: add a line `PUBLIC_KEY ADDRESS`, or remove the setting", path.display())]
@@ -41,10 +39,14 @@ pub(super) enum Mistake {
 
 impl Recipients {
     pub(super) fn load(config: &EthereumConfig) -> Result<Self, RecipientsError> {
-        let of_other_keys = match config.fee_recipients.as_deref() {
-            None => None,
-            Some([]) => return Err(RecipientsError::NoAddress),
-            Some(addresses) => Some(addresses.iter().map(|address| Address(address.0)).collect()),
+        let of_other_keys = match &config.fee_recipients {
+            Some(Allowed::Only(addresses)) => {
+                Some(addresses.iter().map(|address| Address(address.0)).collect())
+            }
+            Some(Allowed::None) => Some(Vec::new()),
+            // The file may lack a new key, or have a typo in one. That key must not be free without a word.
+            None if config.fee_recipients_file.is_some() => Some(Vec::new()),
+            Some(Allowed::All) | None => None,
         };
         let of_key = match &config.fee_recipients_file {
             None => BTreeMap::new(),
@@ -56,6 +58,14 @@ impl Recipients {
     /// `None`: the key may name any address.
     pub(super) fn of(&self, key: &PublicKey) -> Option<&[Address]> {
         self.of_key.get(key).or(self.of_other_keys.as_ref()).map(Vec::as_slice)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let others = match &self.of_other_keys {
+            Some(addresses) => format!("{} address(es)", addresses.len()),
+            None => "any address".to_owned(),
+        };
+        format!("{} key(s) with their own list, {others} for other keys", self.of_key.len())
     }
 
     pub(super) fn allow(&self, key: &PublicKey, recipient: Address) -> bool {

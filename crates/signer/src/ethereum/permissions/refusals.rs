@@ -56,15 +56,15 @@ impl RecipientRefusals {
     /// The text of the alarm. `None`: nothing is refused.
     pub(in crate::ethereum) fn describe(&self, permissions: &Permissions) -> Option<String> {
         let (key, Refusal { recipient, .. }) = self.of_key.first_key_value()?;
-        let (allowed, more) = permissions.recipients.of(key)?.split_first()?;
-        let more = match more.len() {
-            0 => String::new(),
-            count => format!(" and {count} more"),
+        let allowed = match permissions.recipients.of(key)? {
+            [] => "but no address is listed for that key".to_owned(),
+            [only] => format!("instead of {only}"),
+            [first, more @ ..] => format!("instead of {first} and {} more", more.len()),
         };
         let start_of_key = hex::encode(key.as_bytes().get(..8)?);
         let keys = self.of_key.len();
         Some(format!(
-            "it refuses the fee recipient of {keys} key(s): for 0x{start_of_key}..., a client asks for {recipient} instead of {allowed}{more}"
+            "it refuses the fee recipient of {keys} key(s): for 0x{start_of_key}..., a client asks for {recipient} {allowed}"
         ))
     }
 }
@@ -72,12 +72,12 @@ impl RecipientRefusals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{EthereumConfig, Hex};
+    use crate::config::{Allowed, EthereumConfig, Hex};
 
     const REPEAT: Duration = Duration::from_secs(60);
 
     fn allowing(byte: u8) -> Permissions {
-        let fee_recipients = Some(vec![Hex([byte; 20])]);
+        let fee_recipients = Some(Allowed::Only([Hex([byte; 20])].into()));
         Permissions::load(&EthereumConfig { fee_recipients, ..EthereumConfig::default() }).unwrap()
     }
 

@@ -72,12 +72,12 @@ fn draw_settings(random: &mut SplitMix, world: &World) -> (String, Wanted) {
     lines.extend(deposit_setting.iter().map(|value| format!("deposits = {value}")));
 
     let addresses = |numbers: &[usize]| numbers.iter().copied().map(address).collect::<Vec<_>>();
-    let mut recipients = vec![(0..ADDRESSES).collect(); KEYS];
-    if random.below(2) == 0 {
-        recipients = vec![draw_some(random, ADDRESSES); KEYS];
-        lines.push(format!("fee_recipients = {}", json!(addresses(&recipients[0]))));
-    }
-    if random.below(2) == 0 {
+    let (recipient_setting, of_other_keys) = draw_setting(random, ADDRESSES, address);
+    lines.extend(recipient_setting.iter().map(|value| format!("fee_recipients = {value}")));
+    let has_file = random.below(2) == 0;
+    let has_no_limit = recipient_setting.is_none() && !has_file;
+    let mut recipients = vec![if has_no_limit { (0..ADDRESSES).collect() } else { of_other_keys }; KEYS];
+    if has_file {
         let mut list = String::new();
         for key in draw_some(random, KEYS) {
             recipients[key] = draw_some(random, ADDRESSES);
@@ -197,7 +197,6 @@ async fn a_list_of_recipients_is_read_as_people_save_it_or_its_mistake_is_named(
         assert!(error.contains(part), "{error}");
     }
     for (settings, part) in [
-        ("fee_recipients = []".to_owned(), "is empty"),
         (format!("fee_recipients = ['{key}']"), "40 hex digits"),
         (format!("voluntary_exits = '{key}'"), "or a list"),
         (format!("deposits = ['{first}']"), "64 hex digits"),
