@@ -42,11 +42,14 @@ impl Roster {
             next_epoch: None,
         }
     }
+}
 
-    /// Whether the nodes differ about the attestation of a key.
-    fn is_disputed(&self, note: &EpochNote) -> bool {
-        note.validators.len() < self.keys.len()
-    }
+/// The duties of one epoch.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Reading {
+    pub(super) note: EpochNote,
+    /// Two nodes agree on each duty, or only one node is configured.
+    pub(super) is_confirmed: bool,
 }
 
 /// What became of one slot.
@@ -93,14 +96,14 @@ impl Accountant {
 
             // An attestation can be included until the end of the next epoch.
             let Some(newest) = roster.ended_epoch.checked_sub(1) else { continue };
-            let Some(note) = self.read(&roster, newest).await else {
+            let Some(Reading { note, is_confirmed }) = self.read(&roster, newest).await else {
                 witness.unread_epochs.fetch_add(1, Ordering::Relaxed);
                 continue;
             };
-            if roster.is_disputed(&note) {
-                witness.unread_epochs.fetch_add(1, Ordering::Relaxed);
-            } else {
+            if is_confirmed {
                 witness.unread_epochs.store(0, Ordering::Relaxed);
+            } else {
+                witness.unread_epochs.fetch_add(1, Ordering::Relaxed);
             }
             if let Err(error) = self.record(&witness, &roster, note).await {
                 tracing::warn!("witness: cannot record epoch {newest}: {error}");
@@ -125,18 +128,18 @@ impl Accountant {
         let next_epoch = roster.next_epoch.max(self.disputed_epoch.map(|epoch| epoch.saturating_add(1)));
         let first = next_epoch.unwrap_or(newest.epoch).max(newest.epoch.saturating_sub(READ_BACK_MAX));
         for epoch in first..newest.epoch {
-            if let Some(note) = self.read(roster, epoch).await {
-                send(witness, &note).await?;
+            if let Some(reading) = self.read(roster, epoch).await {
+                send(witness, &reading.note).await?;
             }
         }
         send(witness, &newest).await?;
-        self.disputed_epoch = roster.is_disputed(&newest).then_some(newest.epoch);
+        self.disputed_epoch = (newest.validators.len() < roster.keys.len()).then_some(newest.epoch);
         Ok(())
     }
 
     /// Asks one sound node after the other about the duties that are still open. The note lacks a key whose attestation
     /// stays unknown. `None`: no node gives the attestations.
-    pub(super) async fn read(&self, roster: &Roster, epoch: u64) -> Option<EpochNote> {
+    pub(super) async fn read(&self, roster: &Roster, epoch: u64) -> Option<Reading> {
         let network = &roster.network;
         let Slot(first_slot) = network.first_slot_of(EthereumEpoch(epoch));
         let slots = Vec::from_iter(first_slot..first_slot.saturating_add(network.slots_per_epoch()));
@@ -173,30 +176,53 @@ impl Accountant {
             return None;
         }
 
-        let mut by_key: BTreeMap<KeyId, Vec<Proposal>> = BTreeMap::new();
-        let mut has_proposals = true;
-        for &slot in &slots {
-            let mut add = |key, is_made| by_key.entry(key).or_default().push(Proposal { slot, is_made });
-            match proposals.result(slot) {
-                Some(SlotOutcome::Made(key)) => add(key, true),
-                Some(SlotOutcome::Missed(key)) => add(key, false),
-                Some(SlotOutcome::NotOurs) => {}
-                None => has_proposals = false,
-            }
+        let (keys, slots) = (attestations.open(), proposals.open());
+        let is_confirmed = self.sources.len() == 1 || (keys.is_empty() && slots.is_empty());
+        if !is_confirmed {
+            let first_key = keys.first().map(ToString::to_string);
+            tracing::warn!(
+                first_key,
+                first_slot = slots.first(),
+                "witness: no two beacon nodes agree on {} attestation(s) and {} slot(s) of epoch {epoch}",
+                keys.len(),
+                slots.len()
+            );
         }
-
-        let duties = |&key: &KeyId| {
-            let absence = attestations.result(key)?;
-            Some(ValidatorDuties { key, absence, proposals: by_key.remove(&key).unwrap_or_default() })
-        };
-        let validators = roster.keys.iter().filter_map(duties).collect();
-        let clock = EpochClock {
-            genesis_seconds: network.time_of(EthereumEpoch::GENESIS)?,
-            epoch_ms: network.epoch_ms(),
-            slots_per_epoch: network.slots_per_epoch(),
-        };
-        Some(EpochNote { clock, epoch, has_proposals, validators })
+        Some(Reading { note: note_of(roster, epoch, &attestations, &proposals)?, is_confirmed })
     }
+}
+
+/// `None`: the time of the network is unknown.
+fn note_of(
+    roster: &Roster,
+    epoch: u64,
+    attestations: &Poll<'_, KeyId, Option<Absence>>,
+    proposals: &Poll<'_, u64, SlotOutcome>,
+) -> Option<EpochNote> {
+    let mut by_key: BTreeMap<KeyId, Vec<Proposal>> = BTreeMap::new();
+    let mut has_proposals = true;
+    for &slot in proposals.duties {
+        let mut add = |key, is_made| by_key.entry(key).or_default().push(Proposal { slot, is_made });
+        match proposals.result(slot) {
+            Some(SlotOutcome::Made(key)) => add(key, true),
+            Some(SlotOutcome::Missed(key)) => add(key, false),
+            Some(SlotOutcome::NotOurs) => {}
+            None => has_proposals = false,
+        }
+    }
+
+    let duties = |&key: &KeyId| {
+        let absence = attestations.result(key)?;
+        Some(ValidatorDuties { key, absence, proposals: by_key.remove(&key).unwrap_or_default() })
+    };
+    let validators = roster.keys.iter().filter_map(duties).collect();
+    let network = &roster.network;
+    let clock = EpochClock {
+        genesis_seconds: network.time_of(EthereumEpoch::GENESIS)?,
+        epoch_ms: network.epoch_ms(),
+        slots_per_epoch: network.slots_per_epoch(),
+    };
+    Some(EpochNote { clock, epoch, has_proposals, validators })
 }
 
 /// Reads one epoch from one node. It uses nothing that another node has said.

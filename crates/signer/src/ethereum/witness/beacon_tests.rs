@@ -66,7 +66,7 @@ async fn the_duties_of_an_epoch_are_those_that_the_node_shows() {
     let roster = Roster::new(&network, epoch + 9, &world.keys, std::slice::from_ref(&world.beacon));
     let accountant = Accountant::new(std::slice::from_ref(&world.node.url)).unwrap();
 
-    let note = accountant.read(&roster, epoch).await.unwrap();
+    let note = accountant.read(&roster, epoch).await.unwrap().note;
     let found = note.validators.iter().map(|it| (it.absence, it.proposals.first().map(|it| it.is_made)));
     let expected = [
         (None, Some(true)),

@@ -1,6 +1,6 @@
 //! Beacon nodes that differ, in any order. The judge knows the true chain.
 
-use super::super::super::account::{Accountant, Roster};
+use super::super::super::account::{Accountant, Reading, Roster};
 use super::super::super::standing_of;
 use super::super::super::streaks::Streaks;
 use super::beacon_node::{BeaconNode, View};
@@ -158,6 +158,17 @@ impl Case {
         if note.has_proposals { "no false miss" } else { "unknown proposals" }
     }
 
+    /// With several nodes, an epoch is true or counts toward a warning. Two honest nodes cause no warning.
+    fn judge_warning(&self, reading: Option<&Reading>) {
+        let confirmed = reading.filter(|reading| reading.is_confirmed);
+        assert!(confirmed.is_some() || self.count(&[Kind::Honest]) < 2, "{}", self.name);
+
+        if let Some(Reading { note, .. }) = confirmed.filter(|_| self.kinds.len() > 1) {
+            let truth = Vec::from_iter((0..KEYS).map(|index| self.true_duties(index)));
+            assert_eq!((&note.validators, note.has_proposals), (&truth, true), "{}", self.name);
+        }
+    }
+
     /// Whether a node that answers has the key in this set.
     fn any_shows(&self, key: &str, set: fn(&View) -> &BTreeSet<usize>) -> bool {
         let mut heard = self.kinds.iter().zip(&self.views).filter(|(kind, _)| kind.is_heard());
@@ -227,7 +238,9 @@ async fn one_node_spoils_no_account_and_hides_no_danger() {
         case.judge_alarms(&nodes, &streaks);
 
         let roster = Roster::new(&network, PRESENT - 1, &world.keys, &nodes);
-        let note = Accountant::new(&urls).unwrap().read(&roster, READ).await;
+        let reading = Accountant::new(&urls).unwrap().read(&roster, READ).await;
+        case.judge_warning(reading.as_ref());
+        let note = reading.map(|reading| reading.note);
         *checked.entry(case.judge_account(note)).or_insert(0) += 1;
 
         // The rewards cost most. So only a dispute makes a third node build a state.

@@ -58,7 +58,7 @@ pub(super) struct Witness {
     begun: Mutex<BTreeMap<KeyId, (Option<u64>, bool)>>,
     /// Sound beacon nodes that answered about the newest epoch.
     answering: AtomicUsize,
-    /// The newest epochs in a row whose duties no node has given, or about which the nodes differ.
+    /// The newest epochs in a row whose duties no node has given, or no second node has confirmed.
     unread_epochs: AtomicUsize,
 }
 
@@ -190,7 +190,7 @@ impl Witness {
             }
         }
         (self.unread_epochs.load(Ordering::Relaxed) >= UNREAD_EPOCHS_MAX).then_some(
-            "its beacon nodes give no attestation rewards, or disagree, so reports lack the uptime: add another, or set uptime = false",
+            "too few beacon nodes give the duties, or they disagree, so the uptime is unknown or unchecked: see its log",
         )
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 #[derive(Debug)]
 pub(super) struct Poll<'a, Duty, Answer> {
-    duties: &'a [Duty],
+    pub(super) duties: &'a [Duty],
     /// Of each node that has answered, in the order of `beacon_nodes`.
     answers: Vec<BTreeMap<Duty, Answer>>,
 }
