@@ -150,8 +150,8 @@ fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
 
 /// One person can need two roles, such as a viewer for a browser. So a new role replaces no other one.
 fn note_other_roles(directory: &Path, owner: &Identity) -> Result<(), CliError> {
-    let valid = issued(directory)?.into_iter().filter_map(|(other, valid)| valid.and(Some(other)));
-    let others = valid.filter(|other| other.name == owner.name && other.role != owner.role);
+    let valid = renew::valid_for_name(directory, owner)?.into_iter().map(|(other, _)| other);
+    let others = valid.filter(|other| other.role != owner.role);
     for role in others.map(|other| other.role.to_string()).collect::<BTreeSet<_>>() {
         output::note(&format!(
             "{name} keeps the role {role}; to end it, run `interlock pki revoke --dir {} --role {role} --name {name}`",

@@ -170,11 +170,10 @@ fn limit_of(owner: &Identity) -> Option<BTreeSet<&KeyPattern>> {
 
 /// Revokes each valid certificate of this owner that has another limit. Returns their serial numbers.
 pub(super) fn revoke_other_limits(directory: &Path, owner: &Identity) -> Result<Vec<String>, CliError> {
-    let is_replaced = |other: &Identity| {
-        other.role == owner.role && other.name == owner.name && limit_of(other) != limit_of(owner)
-    };
-    let replaced = issued(directory)?.into_iter().filter(|(other, _)| is_replaced(other));
-    let serials: BTreeSet<String> = replaced.filter_map(|(_, valid)| valid).collect();
+    let is_replaced = |other: &Identity| other.role == owner.role && limit_of(other) != limit_of(owner);
+    let valid = valid_for_name(directory, owner)?.into_iter();
+    let serials: BTreeSet<String> =
+        valid.filter(|(other, _)| is_replaced(other)).map(|(_, serial)| serial).collect();
     if serials.is_empty() {
         return Ok(Vec::new());
     }
@@ -182,6 +181,35 @@ pub(super) fn revoke_other_limits(directory: &Path, owner: &Identity) -> Result<
     let view = revoke_serials(directory, &serials)?;
     output::note(&format!("the limit of {owner} has changed: {}", view.next_step()));
     Ok(view.revoked)
+}
+
+/// The unrevoked certificates with this owner's name, in any role, and their serial numbers.
+pub(super) fn valid_for_name(
+    directory: &Path,
+    owner: &Identity,
+) -> Result<Vec<(Identity, String)>, PkiError> {
+    let revoked = revoked_of(&directory.join("ca.pem"))?;
+    let own_start = format!("{}.", file_stem(owner));
+
+    let mut valid = Vec::new();
+    for path in pem_files(directory)? {
+        let is_own = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&own_start));
+        let certificates = match all_of(&path) {
+            Ok(certificates) => certificates,
+            Err(error) if is_own => return Err(error),
+            // The damaged file of another owner must not stop a certificate for a new host.
+            Err(_) => continue,
+        };
+        for (_, facts) in certificates {
+            if let Ok(other) = facts.owner
+                && other.name == owner.name
+                && !revoked.contains(&facts.serial)
+            {
+                valid.push((other, facts.serial));
+            }
+        }
+    }
+    Ok(valid)
 }
 
 /// Whether the CA in this directory has revoked a certificate. If so, `--within-days` does not prevent its renewal.
@@ -295,16 +323,20 @@ pub(super) fn first_facts(path: &Path) -> Result<CertificateFacts, PkiError> {
 
 /// Every certificate in the `*.pem` files of a directory, ordered by file name.
 pub(crate) fn all_in(directory: &Path) -> Result<Vec<(PathBuf, CertificateFacts)>, PkiError> {
+    let mut all = Vec::new();
+    for path in pem_files(directory)? {
+        all.extend(all_of(&path)?);
+    }
+    Ok(all)
+}
+
+fn pem_files(directory: &Path) -> Result<Vec<PathBuf>, PkiError> {
     let failed = |source| PkiError::Read { path: directory.to_owned(), source };
     let entries = std::fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = entries.map_err(failed)?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "pem"));
     paths.sort();
-    let mut all = Vec::new();
-    for path in paths {
-        all.extend(all_of(&path)?);
-    }
-    Ok(all)
+    Ok(paths)
 }
 
 fn sign_list(

@@ -16,7 +16,8 @@ use std::process::Command;
 
 /// Text of a user, with characters that are special in some format. Each reader must get it back unchanged.
 const TEXT: &str = "a,\"b\"<i>&lt;'c'\\n$(d)#é\u{200b}z";
-const PROGRAMS: [&str; 8] = ["bash", "dash", "elvish", "fish", "groff", "openssl", "shellcheck", "zsh"];
+const PROGRAMS: [&str; 9] =
+    ["git", "bash", "dash", "elvish", "fish", "groff", "openssl", "shellcheck", "zsh"];
 const PACKAGES: [&str; 6] = [
     "html5lib==1.1",
     "jsonschema==4.26.0",

@@ -10,6 +10,7 @@ import json
 import re
 import subprocess
 import sys
+import tempfile
 import tomllib
 from collections.abc import Callable
 from pathlib import Path
@@ -176,6 +177,13 @@ def read_machines(path: Path) -> None:
     run("awk", "NF != 2 { exit 1 }", path)
 
 
+def read_git_ignore(path: Path) -> None:
+    """Git must apply the file to the key of a CA."""
+    with tempfile.TemporaryDirectory() as scratch:
+        run("git", "init", "--quiet", "--initial-branch=main", scratch)
+        run("git", "-C", scratch, "-c", f"core.excludesFile={path.resolve()}", "check-ignore", "ca.key")
+
+
 READERS: dict[str, Reader] = {
     "#!/bin/sh": read_script,
     "machines": read_machines,
@@ -187,6 +195,7 @@ READERS: dict[str, Reader] = {
     ".eip3076": json_with(record({"metadata": METADATA, "data": list_of(HISTORY)})),
     ".elv": read_elvish,
     ".fish": program("fish", "--no-config", "--no-execute"),
+    ".gitignore": read_git_ignore,
     ".html": read_html,
     ".json": read_json,
     ".jsonl": read_json_lines,
