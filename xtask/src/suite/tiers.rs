@@ -57,6 +57,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs own_signer::", Tier::Ci, CLUSTER),
     ("chaos-tests/incidents ", Tier::Ci, CLUSTER),
     ("chaos-tests/kills", Tier::Ci, CLUSTER),
+    ("chaos-tests/releases ", Tier::Ci, CLUSTER),
     ("beacon/fork ", Tier::Ci, CLUSTER),
     ("demo/failover ", Tier::Quick, CLUSTER),
     ("cli/cli demo::", Tier::Ci, CLUSTER),
