@@ -1,7 +1,8 @@
 //! Accepts connections: counts them, limits the time of their handshake, and uses the current certificates.
 
-use crate::admission::account::{Accounts, AdmissionCounts, CallerInfo, try_take};
+use crate::admission::account::{Accounts, CallerInfo, try_take};
 use crate::config::Limits;
+use crate::metrics::AdmissionCounts;
 use interlock_core::Reason;
 use interlock_core::events::UsedCertificate;
 use interlock_host::{AddressSlots, Listener, Slot, Stream};

@@ -3,14 +3,11 @@
 use crate::admission::access::{Kind, Method};
 use crate::admission::bucket::Bucket;
 use crate::config::Limits;
-use interlock_core::SignerId;
-use interlock_core::events::UsedCertificate;
+use crate::metrics::AdmissionCounts;
 use interlock_host::Mutex;
 use interlock_proto::{Identity, Role};
-use interlock_telemetry::metrics::Counter;
 use interlock_tls::OwnerError;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
@@ -22,21 +19,6 @@ pub(crate) struct CallerInfo {
     /// Read from the certificate that TLS has verified.
     pub(crate) owner: Result<Identity, OwnerError>,
     pub(super) account: Arc<Account>,
-}
-
-/// Counts rejected connections and requests, by reason.
-#[derive(Debug, Default)]
-pub(crate) struct AdmissionCounts {
-    pub(crate) connections: Counter,
-    pub(crate) handshakes: Counter,
-    pub(crate) rate: Counter,
-    pub(crate) at_once: Counter,
-    pub(crate) memory: Counter,
-    pub(crate) role: Counter,
-    /// The certificate with which each caller has last connected.
-    pub(crate) certificates: Mutex<BTreeMap<Identity, UsedCertificate>>,
-    /// From where each signer has last connected.
-    pub(crate) signer_hosts: Mutex<BTreeMap<SignerId, IpAddr>>,
 }
 
 /// All callers of one port.

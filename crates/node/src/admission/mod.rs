@@ -18,5 +18,5 @@ mod bucket;
 pub(crate) mod caller;
 
 pub(crate) use accept::{AcceptedConnection, Port};
-pub(crate) use account::{AdmissionCounts, CallerInfo};
+pub(crate) use account::CallerInfo;
 pub(crate) use admit::Admit;

@@ -101,7 +101,7 @@ mod tests {
         let mut world = World::default();
         world.raise("no standby");
         world.raised.follow();
-        world.raised.lead(|_| None);
+        world.raised.lead();
         world.raised.take_over(None, Instant::now());
         assert_eq!(world.tick(None), []);
         world.raised.find(&[]);

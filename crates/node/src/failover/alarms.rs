@@ -1,13 +1,15 @@
 //! Shares the [`Incidents`] of the leader between its tasks. Nothing is decided here.
 //!
-//! Other nodes know them from the log. Before rule version 8, they know them from the answers of the leader.
+//! Other nodes know them from the log.
 
+use crate::raft::Roles;
 use crate::wall_clock::unix_ms;
+use interlock_core::KeyId;
 use interlock_core::events::AlarmRecord;
-use interlock_core::{KeyId, KeyName};
 use interlock_health::incident::{Alarm, Incidents, Look, Open};
 use interlock_health::{Kind, Subject};
 use interlock_host::Mutex;
+use openraft::ServerState;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,6 +46,8 @@ struct Inner {
 #[derive(Debug, Default)]
 pub(crate) struct Alarms {
     inner: Mutex<Inner>,
+    /// The alarm that only a node without a leader can send.
+    pub(crate) leaderless: Mutex<Open>,
 }
 
 impl Alarms {
@@ -55,17 +59,24 @@ impl Alarms {
         }
     }
 
-    /// Call this while this node is the leader. The answers of an older leader lack the names of keys.
-    pub(crate) fn lead(&self, name: impl Fn(KeyId) -> Option<KeyName>) {
-        let mut inner = self.inner.lock();
-        if std::mem::replace(&mut inner.leads, true) {
-            return;
-        }
-        for record in &mut inner.heard {
-            if let Some(name) = name(record.id.0) {
-                record.subject = Subject::Key(name, record.id.0).to_string();
+    /// Calls [`Self::lead`] or [`Self::follow`] after each change of the role. Returns when consensus has stopped.
+    pub(crate) async fn watch_role(&self, mut roles: Roles) {
+        loop {
+            let is_leader = roles.borrow_and_update().state == ServerState::Leader;
+            if is_leader {
+                self.lead();
+            } else {
+                self.follow();
+            }
+            if roles.changed().await.is_err() {
+                return;
             }
         }
+    }
+
+    /// Call this while this node is the leader.
+    pub(crate) fn lead(&self) {
+        self.inner.lock().leads = true;
     }
 
     /// Call this while it is not. It keeps its records, because it may lead again before it gets newer ones.
@@ -159,11 +170,6 @@ impl Alarms {
         self.with_incidents(|incidents| incidents.unlogged(logged)).unwrap_or_default()
     }
 
-    /// The records for the other nodes. `None`: this node is not the leader.
-    pub(crate) fn of_leader(&self) -> Option<Vec<AlarmRecord>> {
-        self.with_incidents(|incidents| incidents.records())
-    }
-
     /// This number changes when this node stops being the leader. If an alarm disappears then, it may not have ended.
     pub(crate) fn step_downs(&self) -> u64 {
         self.inner.lock().step_downs
@@ -201,7 +207,7 @@ mod tests {
         /// This node leads, and a look finds only these problems.
         pub(crate) fn find(&self, found: &[(KeyId, &str, Kind, &str)]) {
             let now = Instant::now();
-            self.lead(|_| None);
+            self.lead();
             self.take_over(None, now);
             let problem = |&(key, name, kind, text): &(KeyId, &str, Kind, &str)| {
                 Problem::of(kind, &Subject::Key(name.parse().unwrap(), key), text)
@@ -225,13 +231,14 @@ mod tests {
             alarms.find(&[]);
             alarms.find(&[(KeyId([1; 32]), "val", Kind::NoCandidate, &number.to_string())]);
         }
-        let records = alarms.of_leader();
+        let of_leader = || alarms.with_incidents(|incidents| incidents.records());
+        let records = of_leader();
         alarms.follow();
-        assert_eq!((alarms.of_leader(), alarms.list().0, alarms.known().alarms.len()), (None, vec![], 1));
+        assert_eq!((of_leader(), alarms.list().0, alarms.known().alarms.len()), (None, vec![], 1));
 
-        alarms.lead(|_| None);
+        alarms.lead();
         alarms.take_over(None, Instant::now());
-        assert_eq!((alarms.of_leader(), alarms.step_downs()), (records, 1));
+        assert_eq!((of_leader(), alarms.step_downs()), (records, 1));
         let texts: Vec<String> = alarms.ended().into_iter().map(|ended| ended.alarm.text).collect();
         assert_eq!(texts, (1..=ENDED_MAX).map(|number| number.to_string()).collect::<Vec<_>>());
     }

@@ -81,11 +81,7 @@ impl Running {
 
     async fn tick(&mut self, now: Instant) {
         let (is_complete, is_leader) = (self.read_applied(now), self.executor.cluster.raft.is_leader());
-        if is_leader {
-            let state = &self.executor.cluster.state;
-            self.executor.findings.alarms.lead(|key| state.read(|it| Some(it.state.key(key)?.name.clone())));
-        } else {
-            self.executor.findings.alarms.follow();
+        if !is_leader {
             self.failed_moves = FailedMoves::default();
         }
         let commits_in_time = !is_leader || self.check_commits(now);

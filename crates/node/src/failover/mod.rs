@@ -57,7 +57,8 @@ mod worlds_tests;
 pub(crate) use alarm_news::AlarmNews;
 pub(crate) use alarms::{Alarms, News, alarm_age};
 pub(crate) use counts::FailoverCounts;
-pub(crate) use detections::{DETECTED_KINDS, Detections};
+use detections::DETECTED_KINDS;
+pub(crate) use detections::Detections;
 pub(crate) use driver::run;
 pub(crate) use executor::Executor;
 pub(crate) use interlock_planner::lease::Cause;
@@ -67,26 +68,20 @@ pub(crate) use survey::Surveyor;
 pub(crate) use view::View;
 
 use interlock_core::KeyId;
-use interlock_health::incident::Open;
-use interlock_health::{Problem, Refusals};
+use interlock_health::Refusals;
 use interlock_host::Mutex;
 use interlock_planner::SlowParts;
 use interlock_planner::lease::Memory;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 /// What the planner remembers about each key. Lock it after the sessions and the state.
 pub(crate) type Memories = Arc<Mutex<HashMap<KeyId, Memory>>>;
 
-/// Measurements, alarms and counters, in the memory of this node.
+/// Measurements and counters, in the memory of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// The region and the own problems of each peer, from its last answer.
-    pub(crate) peers: Mutex<BTreeMap<u64, (String, Vec<Problem>)>>,
-    /// The alarm that only a node without a leader can send.
-    pub(crate) leaderless: Mutex<Open>,
-    pub(crate) alarms: Alarms,
     pub(crate) detections: Detections,
     pub(crate) counts: FailoverCounts,
     pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,

@@ -18,7 +18,7 @@ impl Monitor {
             now,
             unix_ms: unix_ms(),
         };
-        for alarm in self.findings.alarms.step(&look) {
+        for alarm in self.alarms.step(&look) {
             let about = alarm.key_name().unwrap_or_else(|| alarm.subject.to_string());
             tracing::warn!(%about, "problem: {}", alarm.text);
         }
@@ -53,7 +53,7 @@ impl Monitor {
         if viewpoint != Viewpoint::Follower {
             return Vec::new();
         }
-        let known = &self.findings.alarms.known().alarms;
+        let known = &self.alarms.known().alarms;
         let id_of = |id: AlarmId| Some((id.1, known.get(&id)?.subject.clone()));
         let problem = |(id, alarm): (&AlarmId, &Alarm)| {
             let problem = Problem::new(alarm.severity, id.1, &alarm.subject, &alarm.text);
@@ -71,7 +71,7 @@ impl Monitor {
         let has_keys = self.cluster.state.read(|applied| applied.state.keys().len() > 0);
         let is_due = missing.is_some_and(Problem::is_due) && has_keys && first.is_some_and(|it| it.id == own);
 
-        let is_open = !self.findings.leaderless.lock().alarms.is_empty();
+        let is_open = !self.alarms.leaderless.lock().alarms.is_empty();
         if is_open && missing.is_none() || !is_open && is_due {
             self.set_leaderless(is_due);
             self.disk.mark_leaderless(is_due);
@@ -82,7 +82,7 @@ impl Monitor {
         let text = "it reaches no leader: if the other guard nodes have none either, no key signs".to_owned();
         let subject = Subject::Node(self.cluster.local.node_id);
         let alarm = Alarm::of(&Problem::of(Kind::NoLeader, &subject, text), unix_ms());
-        self.findings.leaderless.lock().alarms =
+        self.alarms.leaderless.lock().alarms =
             is_open.then_some(((subject.id(), Kind::NoLeader), alarm)).into_iter().collect();
     }
 }

@@ -58,7 +58,7 @@ impl DiskProbe {
     }
 
     /// Does not wait, because a hung disk may be why there is no leader.
-    pub(super) fn mark_leaderless(&self, is_open: bool) {
+    pub(crate) fn mark_leaderless(&self, is_open: bool) {
         let (disk, path) = (Arc::clone(&self.disk), self.data_dir.join(LEADERLESS_FILE));
         tokio::spawn(interlock_host::blocking(move || {
             if let Err(error) = if is_open { replace_file(&*disk, &path, &[]) } else { disk.remove(&path) } {
@@ -67,14 +67,14 @@ impl DiskProbe {
         }));
     }
 
-    pub(super) async fn run(&self) {
+    pub(crate) async fn run(&self) {
         for number in 0_u64.. {
             let _is_due = tokio::time::timeout(PROBE_EVERY, self.stopwatch.wanted()).await;
             self.probe(number).await;
         }
     }
 
-    pub(super) async fn probe(&self, number: u64) {
+    pub(crate) async fn probe(&self, number: u64) {
         let began = Instant::now();
         self.state.lock().running_since = Some(began);
         let (disk, dir) = (Arc::clone(&self.disk), self.data_dir.clone());

@@ -32,7 +32,7 @@ impl<'a> KeyLook<'a> {
     pub(crate) fn new(monitor: &'a Monitor, viewpoint: Viewpoint) -> Self {
         let announcements =
             monitor.cluster.state.read(|applied| applied.state.book().announcements().clone());
-        let open = monitor.findings.alarms.known();
+        let open = monitor.alarms.known();
         // Without a clock, no announcement is in force.
         let now_ms = unix_ms().unwrap_or(u64::MAX);
         Self { monitor, viewpoint, open, announcements, now_ms, of_leader: BTreeMap::new() }
@@ -99,7 +99,7 @@ impl<'a> KeyLook<'a> {
                 let view = View::new(sessions, settings, &applied.state, now);
                 let rules = applied.state.rule_version();
                 let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
-                let witnesses = self.monitor.memory.witnesses.lock();
+                let witnesses = self.monitor.witnesses.lock();
                 let mut others = Vec::new();
                 for (key, record) in keys.iter().filter_map(|key| Some((*key, applied.state.key(*key)?))) {
                     let is_other =
@@ -208,7 +208,7 @@ impl<'a> KeyLook<'a> {
     /// Forgets the keys that were removed, and old reports of witnesses. `count` is the number of present keys.
     pub(super) fn forget_removed(&self, count: usize) {
         let now = Instant::now();
-        self.monitor.memory.witnesses.lock().retain(|_, key| !key.is_stale(now));
+        self.monitor.witnesses.lock().retain(|_, key| !key.is_stale(now));
         self.monitor.cluster.state.read(|applied| {
             let mut histories = self.monitor.memory.keys.lock();
             if histories.len() > count {

@@ -4,6 +4,7 @@
 //! of each key. The leader also turns the problems into alarms.
 
 pub(crate) mod alarms;
+pub(crate) mod announcements;
 mod disk_probe;
 mod keys;
 mod members;
@@ -16,12 +17,12 @@ pub(crate) use disk_probe::DiskProbe;
 pub(crate) use keys::KeyLook;
 pub(crate) use processes::mistakes;
 
-use crate::admission::AdmissionCounts;
 use crate::cluster::Cluster;
 use crate::config::Failover;
-use crate::failover::Findings;
-use crate::metrics::Metrics;
-use crate::raft::Peers;
+use crate::failover::{Alarms, Findings};
+use crate::health::witnessed::{Witnesses, follow_approvals};
+use crate::metrics::{AdmissionCounts, Metrics};
+use crate::raft::{PeerHealth, Peers};
 use crate::revocations;
 use crate::sessions::Sessions;
 use crate::wall_clock::unix_ms;
@@ -55,11 +56,13 @@ pub(crate) struct Monitor {
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) settings: Failover,
     pub(crate) findings: Arc<Findings>,
+    pub(crate) alarms: Arc<Alarms>,
+    pub(crate) witnesses: Arc<Witnesses>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: TlsMaterial,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) trusted: watch::Receiver<bool>,
-    pub(crate) disk: DiskProbe,
+    pub(crate) disk: Arc<DiskProbe>,
     pub(crate) admission: Arc<AdmissionCounts>,
     pub(crate) revocations: Arc<RevocationFile>,
     /// Empty: not configured.
@@ -71,7 +74,6 @@ pub(crate) struct Monitor {
 pub(crate) struct Memory {
     /// Lock it after the sessions and the state.
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
-    pub(crate) witnesses: witnessed::Witnesses,
     /// What only this node knows about itself, from its last look.
     own_problems: Mutex<Vec<Problem>>,
     /// Only one look runs at a time.
@@ -169,7 +171,7 @@ impl Monitor {
         own.extend(node.free_bytes.and_then(|bytes| looks.space.assess(node.id, bytes, now)));
         let mut others = [of_cluster.problems, own.clone()].concat();
         let mut sites = self.signer_sites(looks);
-        for (id, (region, problems)) in self.findings.peers.lock().iter() {
+        for (id, PeerHealth { region, problems }) in self.peers.health.lock().iter() {
             let Some(member) = cluster.members.iter().find(|member| member.id == *id) else { continue };
             others.extend(problems.iter().filter(|_| member.answers()).cloned());
             sites.insert(Subject::Node(*id), region.clone());
@@ -230,7 +232,7 @@ impl Monitor {
     /// Also returns whether there are any keys.
     async fn assess_keys(&self, viewpoint: Viewpoint) -> (Assessment, bool) {
         let look = KeyLook::new(self, viewpoint);
-        let mut assessment = Assessment::new(self.findings.alarms.own(), self.hosts());
+        let mut assessment = Assessment::new(self.alarms.own(), self.hosts());
         let (mut after, mut count) = (None, 0);
         loop {
             let some: Vec<KeyId> = self.cluster.state.read(|applied| {
@@ -269,7 +271,8 @@ impl Monitor {
         tokio::select! {
             () = looking => {}
             () = self.disk.run() => {}
-            () = witnessed::follow_approvals(&self.cluster.state, &self.memory.witnesses) => {}
+            () = self.alarms.watch_role(self.cluster.roles.clone()) => {}
+            () = follow_approvals(&self.cluster.state, &self.witnesses) => {}
         }
         "health monitor stopped".to_owned()
     }

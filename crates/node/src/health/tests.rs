@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::failover::testing::{acquire, holder, intent, position, report};
+use crate::health::witnessed;
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::command::AddKey;
@@ -241,7 +242,7 @@ async fn blocks_from_before_a_key_was_added_page_no_one() {
         let mut witnessed = witnessed::WitnessedKey::default();
         witnessed.views.insert(alpha.signer, view);
         witnessed.add_blocks(&missed.collect::<Vec<_>>());
-        node.health.memory.witnesses.lock().insert(key, witnessed);
+        node.health.witnesses.lock().insert(key, witnessed);
 
         let problems = problems_at(&node, key, Instant::now());
         let missing = problems.iter().find(|problem| problem.kind == Kind::MissingBlocks);
@@ -254,7 +255,7 @@ async fn the_next_leader_keeps_the_alarm_of_an_unapproved_signature_until_the_ke
     use crate::failover::testing::{freeze, reason};
     let node = LoneNode::leader().await;
     let key = node.add_keys(1, Policy::default()).await[0];
-    node.findings.alarms.find(&[(key, "key-0", Kind::SignedUnapproved, "it signed")]);
+    node.health.alarms.find(&[(key, "key-0", Kind::SignedUnapproved, "it signed")]);
     let has_it =
         || problems_at(&node, key, Instant::now()).iter().any(|it| it.kind == Kind::SignedUnapproved);
 

@@ -186,7 +186,7 @@ impl WitnessedKey {
         self.finding.as_ref().filter(lasts).map(|finding| finding.text.clone())
     }
 
-    pub(super) fn is_stale(&self, now: Instant) -> bool {
+    pub(crate) fn is_stale(&self, now: Instant) -> bool {
         let mut times = self.views.values().map(|view| view.at).chain(self.finding.as_ref().map(|it| it.at));
         times.all(|at| now.duration_since(at) >= MEMORY_LASTS)
     }
@@ -204,7 +204,7 @@ impl WitnessedKey {
 }
 
 /// `witnessed` is absent on a follower. `None`: nothing is known about the chain.
-pub(super) fn chain_facts(
+pub(crate) fn chain_facts(
     record: &KeyRecord,
     witnessed: Option<&WitnessedKey>,
     logged: Option<&ChainRecord>,
@@ -252,7 +252,7 @@ pub(super) fn chain_facts(
 }
 
 /// Adds what the log has about an Ethereum validator. Its standing changes seldom, so the last known one counts.
-pub(super) fn validator_facts(
+pub(crate) fn validator_facts(
     trail: Option<&TrailHead>,
     key: KeyId,
     chain: Option<ChainFacts>,
@@ -269,7 +269,7 @@ fn now() -> Timestamp {
 }
 
 /// Passes each verdict to the approvals of its key, while the node runs.
-pub(super) async fn follow_approvals(state: &StateHandle, witnesses: &Witnesses) {
+pub(crate) async fn follow_approvals(state: &StateHandle, witnesses: &Witnesses) {
     let (mut applied, mut chain) = (state.subscribe(), None);
     loop {
         let entry = match applied.recv().await {

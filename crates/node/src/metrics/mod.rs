@@ -2,11 +2,13 @@
 //!
 //! `status_page/metrics.rs` formats them for Prometheus. Only health may depend on them.
 
+mod admission;
 mod appends;
 mod proposals;
 mod receivers;
 mod undelivered;
 
+pub(crate) use admission::AdmissionCounts;
 pub(crate) use appends::{Appends, AppendsByPeer};
 pub(crate) use proposals::{Ending, ProposalMetrics};
 pub(crate) use undelivered::UndeliveredAlarms;

@@ -30,7 +30,7 @@ pub(crate) use addresses::Addresses;
 pub(crate) use ask::PeerAsker;
 pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;
-pub(crate) use peers::Peers;
+pub(crate) use peers::{PeerHealth, Peers};
 pub(crate) use quorum_loss::watch_quorum;
 pub(crate) use roles::{Roles, watch_roles};
 pub(crate) use syncs::SyncNotices;

@@ -9,6 +9,7 @@ use crate::raft::admission::Admission;
 use crate::raft::quorum_loss::QuorumLoss;
 use crate::raft::syncs::SyncNotices;
 use crate::raft::{Addresses, LocalNode, wire};
+use interlock_health::Problem;
 use interlock_host::Mutex;
 use interlock_proto::raft as proto;
 use interlock_store::{DiskError, Flushed, Membership, PeerBook, PeerMark, PeerRefused};
@@ -41,8 +42,16 @@ pub(crate) struct Peers {
     awaited_at: Mutex<Option<Instant>>,
     pub(crate) flushed: Flushed,
     pub(crate) book: PeerBook,
+    pub(crate) health: Mutex<BTreeMap<u64, PeerHealth>>,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
     members: Mutex<Members>,
+}
+
+/// What a peer said about itself in its last answer.
+pub(crate) struct PeerHealth {
+    /// Empty: not configured.
+    pub(crate) region: String,
+    pub(crate) problems: Vec<Problem>,
 }
 
 /// The newest committed members that this node knows. Before it knows any, no node counts as removed.
@@ -67,6 +76,7 @@ impl Peers {
             awaited_at: Mutex::default(),
             flushed,
             book,
+            health: Mutex::default(),
             refusals: Mutex::default(),
             members: Mutex::default(),
         }

@@ -1,7 +1,7 @@
 //! A running node: its alarms and counters, how it stops, and why it stopped.
 
 use crate::divergence::Finding;
-use crate::failover::Findings;
+use crate::failover::{Alarms, Findings};
 use crate::leadership::Leadership;
 use crate::raft::{PeerNetwork, Roles};
 use interlock_store::Raft;
@@ -38,6 +38,7 @@ pub enum StopError {
 }
 
 pub struct RunningNode {
+    pub(crate) alarms: Arc<Alarms>,
     pub(crate) findings: Arc<Findings>,
     pub(crate) raft: Raft,
     pub(crate) roles: Roles,
@@ -97,7 +98,7 @@ impl RunningNode {
 
     /// The present alarms, one line each. Only the leader has any.
     pub fn alarms(&self) -> Vec<String> {
-        let (alarms, untold) = self.findings.alarms.list();
+        let (alarms, untold) = self.alarms.list();
         let lines = alarms
             .into_iter()
             .map(|(_, _, alarm)| format!("{}: {}", alarm.key_name().unwrap_or_default(), alarm.text));

@@ -5,7 +5,8 @@ use crate::admission::Port;
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, Format, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
-use crate::failover::{self, Findings};
+use crate::failover;
+use crate::health::announcements::follow_announcements;
 use crate::health::{DiskProbe, Memory, Monitor};
 use crate::http::{self, Site};
 use crate::membership::{Steady, finish_changes};
@@ -18,7 +19,7 @@ use crate::raft::{
 use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
-use crate::service::{PeerService, Shared, describe, follow_announcements, raise_once, raise_to};
+use crate::service::{PeerService, Shared, describe, raise_once, raise_to};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
@@ -136,8 +137,7 @@ pub async fn start_on(
     let known_peers = Arc::new(known_peers.with_overrides(&config.peer_override));
     let lanes = Lanes::new(tls.clone(), election_timeout);
     let network = PeerNetwork { lanes, peers: Arc::clone(&known_peers), metrics: Arc::clone(&metrics) };
-    let findings = Arc::new(Findings::default());
-    let asker = ChainAsker::new(network.clone(), Arc::clone(&findings));
+    let asker = ChainAsker::new(network.clone());
     let (comparison, outlook) = Comparison::new(local.node_id, state.clone(), asker, store.divergence);
     let raft = Raft::new(config.node_id, raft_config(&config)?, network.clone(), store.log, store.machine);
     let raft = raft.await.map_err(consensus_error)?;
@@ -150,12 +150,14 @@ pub async fn start_on(
         cluster,
         sessions: Arc::default(),
         settings: config.failover.clone(),
-        findings,
+        findings: Arc::default(),
+        alarms: Arc::default(),
+        witnesses: Arc::default(),
         peers: known_peers,
         tls: tls.clone(),
         metrics: Arc::clone(&metrics),
         trusted: outlook.trusted.clone(),
-        disk: probe,
+        disk: Arc::new(probe),
         admission: Arc::default(),
         revocations: store.revocations,
         region: config.region.clone().unwrap_or_default(),
@@ -181,8 +183,21 @@ pub async fn start_on(
     found_cluster(&raft, founders).await?;
     start_raft_tasks(&mut tasks, &shared, network.clone(), log, config.storage);
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
-    let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
-    Ok(RunningNode { findings, raft, roles, leadership, network, tasks, stop, diverged, peers, clients })
+    let (alarms, findings) = (Arc::clone(&shared.health.alarms), Arc::clone(&shared.findings));
+    let (diverged, (peers, clients)) = (outlook.finding, at);
+    Ok(RunningNode {
+        alarms,
+        findings,
+        raft,
+        roles,
+        leadership,
+        network,
+        tasks,
+        stop,
+        diverged,
+        peers,
+        clients,
+    })
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
@@ -194,7 +209,7 @@ fn start_observers(
     comparison: Comparison,
     first_rules: Option<u32>,
 ) {
-    let Shared { stopping, cluster, findings, health, .. } = &**shared;
+    let Shared { stopping, cluster, health, .. } = &**shared;
     let reloading = shared.tls.clone().keep_fresh(LOOK_EVERY);
     tasks.spawn(until(stopping.clone(), reloading.map(|()| "certificate reload stopped".to_owned())));
     let recording = revocations::keep_recorded(Arc::clone(&shared.revocations), shared.tls.clone());
@@ -210,7 +225,7 @@ fn start_observers(
     let recorder = Recorder { health: Arc::clone(health), proposer: shared.proposer.clone() };
     tasks.spawn(until(stopping.clone(), recorder.run()));
     tasks.spawn(until(stopping.clone(), Arc::clone(&shared.keeper).run(config.storage.events_retain_days)));
-    tasks.spawn(until(stopping.clone(), follow_announcements(Arc::clone(shared))));
+    tasks.spawn(until(stopping.clone(), follow_announcements(Arc::clone(health), shared.proposer.clone())));
     if let Some(target) = config.raise_rules_to {
         tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), target)));
     } else if let Some(target) = first_rules {
@@ -225,7 +240,7 @@ fn start_observers(
             Format::Heartbeat => {
                 webhook::beat(cluster, shared.proposer.clone(), settings.clone(), metrics).boxed()
             }
-            _ => webhook::run(cluster, Arc::clone(findings), settings, metrics).boxed(),
+            _ => webhook::run(cluster, Arc::clone(&health.alarms), settings, metrics).boxed(),
         };
         tasks.spawn(until(stopping.clone(), posting));
     }
@@ -328,7 +343,8 @@ fn start_raft_tasks(
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), limit_log(raft.clone(), log, storage)));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));
-    let keys = KeyTrials { health: Arc::clone(&shared.health), executor: Arc::clone(&shared.executor) };
+    let keys =
+        KeyTrials { witnesses: Arc::clone(&shared.health.witnesses), executor: Arc::clone(&shared.executor) };
     tasks.spawn(until(stopping.clone(), trials::run(shared.node_trials(network.clone()), keys)));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));
 }

@@ -1,22 +1,20 @@
-//! Adds and ends announcements of planned work: for operators, and when their height or their time has come.
+//! Adds and ends announcements of planned work for operators.
 
-use crate::health::{KEYS_AT_ONCE, KeyLook};
+use crate::health::KeyLook;
+use crate::health::announcements::{announcements, chain_height, command, key_of};
 use crate::service::answer::no_verdict;
-use crate::service::operator::{invalid, reason};
+use crate::service::request::{invalid, reason};
 use crate::service::{Shared, many};
 use crate::wall_clock::unix_ms;
 use interlock_core::announcement::{Announcement, Announcements, DURATION_MAX_MS, Step, Target};
-use interlock_core::{Action, Book, Command, Epoch, KeyId, Position, Reason, Rule, StateName, Verdict};
+use interlock_core::{Book, Epoch, Rule, StateName, Verdict};
 use interlock_health::Viewpoint;
 use interlock_proto::v1::announce_request::{Change, Subject};
 use interlock_proto::{ConversionError, Identity, key_id, v1};
-use std::sync::Arc;
-use std::time::Duration;
 use tonic::Status;
 
 const ANNOUNCEMENTS_MAX: usize = 1_000;
 const OF_TARGET_MAX: usize = 8;
-const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) async fn announce(
     shared: &Shared,
@@ -120,65 +118,6 @@ fn check_target(shared: &Shared, announcement: &Announcement) -> Result<(), Stat
         ))),
         _ => Ok(()),
     }
-}
-
-/// The newest height that a signer, its validator node or its witness knows.
-fn chain_height(look: &KeyLook<'_>, announcement: &Announcement) -> Option<u64> {
-    let (Target::Key(key), Some(_)) = (&announcement.target, announcement.height) else { return None };
-    let mut height = None;
-    look.check(&[*key], |facts, health| {
-        let signed = health.activity.last_signature.map(Position::height);
-        let witnessed = facts.chain.and_then(|chain| Some(chain.blocks.last()?.height));
-        height = signed.max(witnessed).max(facts.chain_height);
-    });
-    height
-}
-
-/// Puts each begin and end into the log, so that the next leader and the audit trail have it. It never returns.
-pub(crate) async fn follow_announcements(shared: Arc<Shared>) -> String {
-    loop {
-        tokio::time::sleep(CHECK_EVERY).await;
-        let known: Vec<Announcement> = announcements(&shared).iter().cloned().collect();
-        if known.is_empty() || shared.health.viewpoint().await != Viewpoint::Leader {
-            continue;
-        }
-
-        let look = KeyLook::new(&shared.health, Viewpoint::Leader);
-        for some in known.chunks(KEYS_AT_ONCE) {
-            let due =
-                some.iter().filter_map(|announcement| due_command(&shared, &look, announcement)).collect();
-            // The next check repeats a command that failed.
-            shared.proposer.propose_each(due).await;
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
-fn due_command(shared: &Shared, look: &KeyLook<'_>, announcement: &Announcement) -> Option<Command> {
-    let state_of = |key| shared.state.read(|applied| Some(applied.state.key(key)?.state.name()));
-    let step = match announcement.target {
-        Target::Key(key) if matches!(state_of(key), None | Some(StateName::Retired)) => Step::End,
-        _ => announcement.due_step(unix_ms()?, chain_height(look, announcement))?,
-    };
-    let reason = format!("automatic: {}", announcement.title).parse().ok()?;
-    Some(command(shared, announcement.clone(), step, reason))
-}
-
-fn announcements(shared: &Shared) -> Announcements {
-    shared.state.read(|applied| applied.state.book().announcements().clone())
-}
-
-fn key_of(shared: &Shared, target: &Target) -> KeyId {
-    match target {
-        Target::Key(key) => *key,
-        Target::Signer(_) | Target::All => KeyId::of_cluster(shared.local.cluster),
-    }
-}
-
-fn command(shared: &Shared, announcement: Announcement, step: Step, reason: Reason) -> Command {
-    let key = key_of(shared, &announcement.target);
-    let action = Action::Announce { announcement: Box::new(announcement), step, reason };
-    Command { cluster: shared.local.cluster, key, action }
 }
 
 pub(crate) fn announcements_to_wire(book: &Book) -> Vec<v1::Announcement> {

@@ -40,3 +40,9 @@ pub(super) fn changed(verdict: &Verdict) -> Result<Outcome, Status> {
         Verdict::Approved(_) | Verdict::Reserved(_) => Err(unexpected_verdict(verdict)),
     }
 }
+
+/// If no item was committed, returns the first reason.
+pub(super) fn none_committed(verdicts: &[Result<Verdict, ProposeError>]) -> Option<ProposeError> {
+    let is_not_committed = |verdict: &Result<_, _>| matches!(verdict, Err(ProposeError::NotCommitted { .. }));
+    verdicts.first().filter(|_| verdicts.iter().all(is_not_committed)).cloned()?.err()
+}

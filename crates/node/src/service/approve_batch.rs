@@ -6,7 +6,7 @@
 
 use crate::proposer::ProposeError;
 use crate::service::Shared;
-use crate::service::answer::no_verdict;
+use crate::service::answer::{no_verdict, none_committed};
 use crate::service::guard::check_registered;
 use crate::service::outage;
 use crate::service::split_keys::check_pace;
@@ -146,12 +146,6 @@ fn is_alike(one: &Approved, other: &Approved) -> bool {
         (*cluster, *position, *payload, *timestamp, *epoch, at.log_index)
     };
     fields(one) == fields(other)
-}
-
-/// If no item was committed, returns the first reason.
-pub(super) fn none_committed(verdicts: &[Result<Verdict, ProposeError>]) -> Option<ProposeError> {
-    let is_not_committed = |verdict: &Result<_, _>| matches!(verdict, Err(ProposeError::NotCommitted { .. }));
-    verdicts.first().filter(|_| verdicts.iter().all(is_not_committed)).cloned()?.err()
 }
 
 fn outcome(verdict: Result<Verdict, ProposeError>) -> v1::ItemOutcome {

@@ -2,7 +2,7 @@
 
 use crate::service::Shared;
 use crate::service::keys::KeyChange;
-use crate::service::operator::{invalid, reason};
+use crate::service::request::{invalid, reason};
 use interlock_core::{Action, ClusterId, Command, Grounds, KeyId, KeyRecord};
 use interlock_proto::{ConversionError, Identity, holder_to_wire, key_id, millis, v1};
 use tonic::Status;

@@ -2,7 +2,7 @@
 
 use crate::failover::View;
 use crate::service::Shared;
-use crate::service::operator::invalid;
+use crate::service::request::invalid;
 use crate::sessions::{KeyHealth, Session};
 use interlock_core::{Holder, KeyId, KeyRecord, SignerId};
 use interlock_planner::lease::{Facts, Flaw, Memory, Standby, needs_force, plan, rank};

@@ -5,7 +5,7 @@
 
 use crate::service::Shared;
 use crate::service::condition;
-use crate::service::operator::{find_key, invalid};
+use crate::service::request::{find_key, invalid};
 use interlock_core::cometbft::{CometbftIntent, Lock, Position as CometbftPosition, Step, Timestamp};
 use interlock_core::ethereum::EthereumIntent;
 use interlock_core::generic::GenericIntent;

@@ -8,7 +8,8 @@
 //! must confirm a fence. The proposer enforces this. So `force` cannot skip that drain.
 
 use crate::service::answer::{no_verdict, unexpected_verdict};
-use crate::service::{Shared, automation, candidates, keys, operator};
+use crate::service::request::{find_applied, find_key};
+use crate::service::{Shared, automation, candidates, keys};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
 use interlock_proto::v1::DrainOutcome;
 use interlock_proto::v1::failover_response::Outcome;
@@ -44,7 +45,7 @@ pub(super) async fn failover(
     let lookup = v1::GetKeyRequest { selector: Some(selector) };
     let (key, record) = match find_if_expected(shared, request, &lookup) {
         Some(found) => found,
-        None => operator::find_key(shared, &lookup).await?,
+        None => find_key(shared, &lookup).await?,
     };
     if let Some(outcome) = decided_already(request, &record) {
         let already = matches!(outcome, Outcome::Lease(_));
@@ -127,7 +128,7 @@ fn find_if_expected(
     request: &v1::FailoverRequest,
     lookup: &v1::GetKeyRequest,
 ) -> Option<(KeyId, KeyRecord)> {
-    let (key, record) = operator::find_applied(shared, lookup).ok().filter(|_| shared.raft.is_leader())?;
+    let (key, record) = find_applied(shared, lookup).ok().filter(|_| shared.raft.is_leader())?;
     let is_expected = request.expected_epoch == Some(record.epoch.0) && record.state == KeyState::Active;
     // If the requested signer is already the holder, the answer comes from the record. Then the record must be up to
     // date.

@@ -3,8 +3,9 @@
 use crate::admission::caller::calling_signer;
 use crate::service::answer::{Reply, changed, no_verdict, unexpected_verdict};
 use crate::service::keys_page::with_evidence;
+use crate::service::request::find_key;
 use crate::service::session::{self, SessionStream};
-use crate::service::{Shared, approve_batch, operator, outage, report, split_keys, unary, witness};
+use crate::service::{Shared, approve_batch, outage, report, split_keys, unary, witness};
 use interlock_core::text::word;
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
@@ -154,7 +155,7 @@ impl Guard for GuardService {
         let who =
             super::team::admit(&self.shared.cluster, &request, &[Role::Signer, Role::Operator, Role::Viewer])
                 .await?;
-        let (key, record) = operator::find_key(&self.shared, request.get_ref()).await?;
+        let (key, record) = find_key(&self.shared, request.get_ref()).await?;
         if who.role == Role::Signer && !record.signers.iter().any(|signer| signer.as_str() == who.name) {
             let (key, signer) = (word(&record.name), &who.name);
             return Err(Status::permission_denied(format!(

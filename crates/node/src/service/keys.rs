@@ -1,7 +1,7 @@
 //! Converts an operator's request about one key to a command. Nothing is decided here. If a field is missing, the error
 //! names it.
 
-use crate::service::operator::{invalid, reason};
+use crate::service::request::{invalid, reason};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
     Action, ChainIdentity, ClusterId, Command, Digest, KeyName, Policy, PublicKey, Reason, SignerId,

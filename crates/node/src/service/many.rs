@@ -5,8 +5,7 @@
 
 use crate::proposer::{ProposeError, Proposer};
 use crate::service::Shared;
-use crate::service::answer::{changed, no_verdict};
-use crate::service::approve_batch::none_committed;
+use crate::service::answer::{changed, no_verdict, none_committed};
 use interlock_core::{Action, Command, KeyId, Verdict};
 use interlock_proto::{CHANGES_MAX, v1};
 use tonic::Status;

@@ -28,6 +28,7 @@ mod outlet;
 mod pace;
 mod peer;
 mod report;
+mod request;
 mod rules;
 mod sent_updates;
 mod session;
@@ -49,7 +50,7 @@ mod operator_tests;
 #[cfg(test)]
 mod peer_tests;
 
-pub(crate) use announce::{announcements_to_wire, follow_announcements};
+pub(crate) use announce::announcements_to_wire;
 pub(crate) use guard::GuardService;
 pub(crate) use membership::MembershipService;
 pub(crate) use operator::OperatorService;
@@ -113,7 +114,12 @@ impl Deref for Shared {
 
 impl Shared {
     pub(crate) fn node_trials(&self, network: PeerNetwork) -> NodeTrials {
-        NodeTrials { health: Arc::clone(&self.health), surveyor: Arc::clone(&self.surveyor), network }
+        NodeTrials {
+            executor: Arc::clone(&self.executor),
+            disk: Arc::clone(&self.health.disk),
+            surveyor: Arc::clone(&self.surveyor),
+            network,
+        }
     }
 
     /// Starts the proposer. The services use the same parts as `health`.

@@ -9,11 +9,12 @@ use crate::service::failover::failover_to_the_end;
 use crate::service::keys::{self, KeyChange};
 use crate::service::keys_page::{page, with_evidence};
 use crate::service::many::Step;
+use crate::service::request::find_key;
 use crate::service::team::{self, Targets, Team};
 use crate::service::{condition, many, signer_support};
 use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::command::OldCluster;
-use interlock_core::{Action, Command, KeyId, KeyName, KeyRecord, LogPosition, Protocol, Reason};
+use interlock_core::{Action, Command, KeyId, LogPosition, Protocol, Reason};
 use interlock_proto::v1::operator_server::Operator;
 use interlock_proto::{Identity, Role, key_id, v1};
 use std::sync::Arc;
@@ -127,51 +128,6 @@ impl OperatorService {
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         many::change(key, &verdict).map(Response::new)
     }
-}
-
-pub(super) fn invalid(error: impl std::fmt::Display) -> Status {
-    Status::invalid_argument(error.to_string())
-}
-
-pub(super) fn reason(who: &Identity, text: &str) -> Result<Reason, Status> {
-    if text.trim().is_empty() {
-        return Err(Status::invalid_argument("reason missing: it stays in the audit trail"));
-    }
-    Reason::parse(&format!("{who}: {text}")).map_err(invalid)
-}
-
-/// Reads one key, linearizably.
-pub(super) async fn find_key(
-    shared: &Shared,
-    request: &v1::GetKeyRequest,
-) -> Result<(KeyId, KeyRecord), Status> {
-    shared.linearizable().await?;
-    find_applied(shared, request)
-}
-
-/// Reads one key as this node has applied it. It may be outdated.
-pub(super) fn find_applied(
-    shared: &Shared,
-    request: &v1::GetKeyRequest,
-) -> Result<(KeyId, KeyRecord), Status> {
-    use v1::get_key_request::Selector;
-    let unknown = |what: &dyn std::fmt::Display| {
-        Status::not_found(format!("R1 KeyKnown: unknown key {what}; `interlock key list` shows all"))
-    };
-    shared.state.read(|applied| {
-        let (key, record) = match &request.selector {
-            Some(Selector::KeyId(bytes)) => {
-                let key = key_id(bytes)?;
-                (key, applied.state.key(key).ok_or_else(|| unknown(&key))?)
-            }
-            Some(Selector::Name(name)) => {
-                let name = KeyName::parse(name).map_err(invalid)?;
-                applied.state.key_named(&name).ok_or_else(|| unknown(&name))?
-            }
-            None => return Err(Status::invalid_argument("key name missing")),
-        };
-        Ok((key, record.clone()))
-    })
 }
 
 #[tonic::async_trait]

@@ -314,7 +314,7 @@ async fn a_reader_of_one_key_gets_only_its_events_and_alarms_also_those_that_end
     use interlock_health::Kind;
     use v1::EventKind::{Alarm, AlarmOver, Change};
     let node = LoneNode::with_rules(7).await;
-    let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.findings.alarms);
+    let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.health.alarms);
     let found = |kind: Kind| [(keys[0], "key-0", kind, kind.label()), (keys[1], "key-1", kind, kind.label())];
     alarms.find(&[found(Kind::NoCandidate), found(Kind::SignerTwice)].concat());
     alarms.find(&found(Kind::SignerTwice));

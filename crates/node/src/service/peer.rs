@@ -9,7 +9,6 @@ use crate::service::Shared;
 use crate::service::answer::{Reply, internal};
 use crate::trials::NodeTrials;
 use interlock_core::book::RULES_NEWEST;
-use interlock_core::events::{self, AlarmRecord};
 use interlock_proto::Role;
 use interlock_proto::raft as proto;
 use interlock_proto::raft::raft_server::Raft;
@@ -167,15 +166,6 @@ impl Raft for PeerService {
         self.heard.note(log_index, asking, theirs);
         let chain = self.shared.state.read(|applied| applied.chains.at(log_index));
         let chain = chain.map(|chain| chain.as_bytes().to_vec());
-        let alarm = |record: AlarmRecord| proto::LeaderAlarm {
-            record: events::to_bytes(&record),
-            key_id: record.id.0.0.to_vec(),
-            kind: record.id.1,
-            raised_at_ms: record.raised_at_ms,
-        };
-        let is_logged = self.shared.state.read(|applied| applied.state.trail().is_some());
-        let alarms = if is_logged { None } else { self.shared.findings.alarms.of_leader() };
-        let alarms = alarms.map(|all| proto::LeaderAlarms { alarms: all.into_iter().map(alarm).collect() });
         let (presence, disk_error) =
             (Some(self.shared.peers.presence()), self.shared.health.disk.error(Instant::now()));
         let problems = self.shared.health.own_problems().into_iter().map(|problem| proto::NodeProblem {
@@ -184,7 +174,7 @@ impl Raft for PeerService {
             text: problem.text,
         });
         let (problems, region) = (problems.collect(), self.shared.region.clone());
-        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms, disk_error, problems, region }))
+        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms: None, disk_error, problems, region }))
     }
 
     async fn event_page(&self, request: Request<proto::EventPageRequest>) -> Reply<proto::EventPageResponse> {

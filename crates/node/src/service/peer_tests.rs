@@ -234,7 +234,7 @@ async fn send(node: &LoneNode, to: &GuardNode, call: Call) -> Option<String> {
         }
         Call::Introduce => error_text(peer.introduce().await),
         Call::CompareChain => {
-            let asker = ChainAsker::new(node.network(), Arc::default());
+            let asker = ChainAsker::new(node.network());
             let chain = node.state.read(|applied| applied.state.audit_chain());
             error_text(asker.ask(1, to, &StoredMembership::default(), 0, chain).await)
         }

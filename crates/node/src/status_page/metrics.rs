@@ -5,10 +5,9 @@
 //! lists them.
 
 use super::key_counts::Keys;
-use crate::admission::AdmissionCounts;
 use crate::health::Health;
 use crate::membership::reachable;
-use crate::metrics::Metrics;
+use crate::metrics::{AdmissionCounts, Metrics};
 use crate::service::{Shared, announcements_to_wire};
 use crate::tls;
 use interlock_health::incident::Open;
@@ -47,7 +46,7 @@ impl Scraped {
         self.failover(&mut page);
         keys.show(&mut page);
         show_health(&mut page, &health, self.shared.local.node_id);
-        show_incidents(&mut page, &self.shared.findings.alarms.known());
+        show_incidents(&mut page, &self.shared.health.alarms.known());
         self.certificates(&mut page);
         self.admission_control(&mut page);
         self.webhook(&mut page);
@@ -193,7 +192,7 @@ impl Scraped {
         for (cause, durations) in &counts {
             page.histogram(&[("cause", cause.label())], durations);
         }
-        let (alarms, not_kept) = self.shared.findings.alarms.list();
+        let (alarms, not_kept) = self.shared.health.alarms.list();
         let alarms = alarms.len() as u64 + not_kept;
         let help = "Keys that need an operator now; only on the leader.";
         page.single("interlock_alarms", Kind::Gauge, help, alarms);

@@ -176,10 +176,10 @@ fn alarms(shared: &Shared, health: &Health, team: Option<&Team>) -> (Option<Vec<
     if health.viewpoint == Viewpoint::Detached {
         return (None, 0);
     }
-    let mut alarms = shared.findings.alarms.known().alarms.clone();
+    let mut alarms = shared.health.alarms.known().alarms.clone();
     alarms.retain(|(_, kind), alarm| alarm.needs_operator(*kind) && alarm.subject.key_name().is_some());
     alarms.retain(|_, alarm| team.is_none_or(|team| team.sees(&alarm.subject)));
-    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + shared.findings.alarms.list().1;
+    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + shared.health.alarms.list().1;
     let listed = alarms.values().take(ALARMS_LISTED).map(|alarm| {
         json!({ "key": alarm.key_name().unwrap_or_default(), "text": alarm.text, "for_ms": millis(alarm_age(alarm).unwrap_or_default()) })
     });

@@ -27,22 +27,22 @@ pub(crate) struct Recorder {
 impl Recorder {
     /// Never returns. The type of its result is that of other tasks, which say why they ended.
     pub(crate) async fn run(self) -> String {
-        let Monitor { cluster, findings, memory, .. } = &*self.health;
+        let Monitor { cluster, alarms, witnesses, .. } = &*self.health;
         let mut blocks_at = Instant::now();
         let mut last_leader = LastLeader::new(cluster);
         loop {
             tokio::time::sleep(ALARMS_EVERY).await;
             if cluster.leader_with_quorum() != Some(cluster.local.node_id) {
-                self.logged_alarms().into_iter().for_each(|logged| findings.alarms.hear(logged));
+                self.logged_alarms().into_iter().for_each(|logged| alarms.hear(logged));
                 if !cluster.raft.is_leader() {
-                    memory.witnesses.lock().values_mut().for_each(|key| key.forget_chain());
+                    witnesses.lock().values_mut().for_each(|key| key.forget_chain());
                     self.health.sessions.key_files.forget();
                     self.health.admission.certificates.lock().retain(|owner, _| !is_client(owner));
                 }
                 last_leader.follow(cluster).await;
                 continue;
             }
-            if findings.alarms.must_take_over() && !self.take_over().await {
+            if alarms.must_take_over() && !self.take_over().await {
                 continue;
             }
 
@@ -69,16 +69,16 @@ impl Recorder {
 
     /// Returns false if no majority confirms this leader.
     async fn take_over(&self) -> bool {
-        let Monitor { cluster, findings, memory, .. } = &*self.health;
+        let Monitor { cluster, alarms, witnesses, .. } = &*self.health;
         if cluster.linearizable().await.is_err() {
             return false;
         }
-        findings.alarms.take_over(self.logged_alarms(), Instant::now());
+        alarms.take_over(self.logged_alarms(), Instant::now());
 
         // No witness reports a copy again that has stopped. An operator must still answer it.
-        for (key, text) in findings.alarms.texts(Kind::ForeignSignature) {
+        for (key, text) in alarms.texts(Kind::ForeignSignature) {
             if let Some(record) = cluster.state.read(|applied| applied.state.key(key).cloned()) {
-                memory.witnesses.lock().entry(key).or_default().add_finding(
+                witnesses.lock().entry(key).or_default().add_finding(
                     &record,
                     text,
                     record.version,
@@ -90,13 +90,13 @@ impl Recorder {
     }
 
     async fn record(&self, with_blocks: bool) -> Result<(), ProposeError> {
-        let Monitor { cluster, findings, memory, .. } = &*self.health;
+        let Monitor { cluster, alarms, witnesses, .. } = &*self.health;
         if cluster.state.read(|applied| applied.state.rule_version()) < RULES_WITH_EVENTS {
             return Ok(());
         }
         let Some(logged) = self.logged_alarms() else { return self.proposer.note(Vec::new()).await };
         let mut notes: Vec<Note> =
-            findings.alarms.unlogged(&logged).into_iter().map(|it| Note::Alarm(Box::new(it))).collect();
+            alarms.unlogged(&logged).into_iter().map(|it| Note::Alarm(Box::new(it))).collect();
         if with_blocks {
             cluster.state.read(|applied| {
                 notes.extend(applied.state.trail().into_iter().flat_map(|it| self.unlogged(it)))
@@ -107,7 +107,7 @@ impl Recorder {
             self.proposer.note(notes.to_vec()).await?;
             for note in notes {
                 if let Note::Blocks(key, blocks) = note {
-                    memory.witnesses.lock().entry(*key).or_default().set_recorded(blocks);
+                    witnesses.lock().entry(*key).or_default().set_recorded(blocks);
                 }
             }
         }
@@ -138,7 +138,7 @@ impl Recorder {
             serials.filter(|serial| !trail.revoked.contains(serial)).map(Note::Revoked).collect();
 
         notes.extend(self.certificates(trail));
-        for (key, witnessed) in self.health.memory.witnesses.lock().iter_mut() {
+        for (key, witnessed) in self.health.witnesses.lock().iter_mut() {
             let logged = trail.chains.get(key).and_then(|chain| chain.standing);
             let standing = witnessed.standing(Instant::now()).filter(|standing| Some(*standing) != logged);
             notes.extend(standing.map(|standing| Note::Standing(*key, standing)));

@@ -2,7 +2,7 @@
 
 use super::ms;
 use crate::failover::{Executor, View};
-use crate::health::Monitor;
+use crate::health::witnessed::Witnesses;
 use crate::sessions::{KEYS_AT_ONCE, KeyHealth, Session};
 use futures::future::join_all;
 use interlock_core::{Holder, KeyId, KeyRecord, KeyState};
@@ -21,13 +21,13 @@ use tracing::debug;
 
 #[derive(Clone)]
 pub(crate) struct KeyTrials {
-    pub(crate) health: Arc<Monitor>,
+    pub(crate) witnesses: Arc<Witnesses>,
     pub(crate) executor: Arc<Executor>,
 }
 
 impl KeyTrials {
     pub(super) async fn watch(&self) -> Infallible {
-        let sessions = &self.health.sessions;
+        let sessions = &self.executor.sessions;
         let mut due: BTreeSet<KeyId> =
             sessions.read(|table| table.values().flat_map(Session::late_keys).collect());
         due.extend(self.inherited_suspects());
@@ -56,14 +56,14 @@ impl KeyTrials {
 
     /// At most as many keys as a process takes trials at once.
     fn inherited_suspects(&self) -> Vec<KeyId> {
-        let memories = self.health.findings.memories.lock();
+        let memories = self.executor.findings.memories.lock();
         let suspects = memories.iter().filter(|(_, memory)| memory.may_have_slow_signer());
         suspects.map(|(key, _)| *key).take(REPORT_KEYS_MAX).collect()
     }
 
     /// The next key with a holder, or else the last one that was read.
     fn key_after(&self, after: Option<KeyId>) -> Option<KeyId> {
-        self.health.cluster.state.read(|applied| {
+        self.executor.cluster.state.read(|applied| {
             let some = || applied.state.keys_after(after).take(KEYS_AT_ONCE);
             some().find(|(_, record)| record.holder.is_some()).or_else(|| some().last()).map(|(key, _)| key)
         })
@@ -71,7 +71,7 @@ impl KeyTrials {
 
     /// The record of a key whose holder signs with approvals.
     fn leased(&self, key: KeyId) -> Option<KeyRecord> {
-        let record = self.health.cluster.state.read(|applied| applied.state.key(key).cloned())?;
+        let record = self.executor.cluster.state.read(|applied| applied.state.key(key).cloned())?;
         let is_leased = !record.policy.shared && record.policy.lease_ttl_ms.is_none();
         (is_leased && record.state == KeyState::Active).then_some(record)
     }
@@ -103,7 +103,7 @@ impl KeyTrials {
 
     /// Returns whether health names a part because of this trial.
     fn record(&self, key: KeyId, trial: Option<Trial>) -> bool {
-        let Monitor { findings, sessions, .. } = &*self.health;
+        let Executor { findings, sessions, .. } = &*self.executor;
         let slow_parts = trial.as_ref().map(Trial::slow_parts).unwrap_or_default();
         let has_finding = findings.slow_parts.lock().record(Some(key), slow_parts, Instant::now());
 
@@ -116,19 +116,19 @@ impl KeyTrials {
     }
 
     fn is_late(&self, key: KeyId) -> bool {
-        self.health
+        self.executor
             .sessions
             .read(|table| table.values().any(|it| it.closed_at.is_none() && reports_late(it, key)))
     }
 
     fn not_included(&self, key: KeyId, from_height: u64) -> Option<(usize, usize)> {
-        self.health.memory.witnesses.lock().get(&key)?.not_included(from_height)
+        self.witnesses.lock().get(&key)?.not_included(from_height)
     }
 
     /// Starts trials for all leases of a process that has become congested. Only the holder of a generic key knows that
     /// it is late, and its report would take the slow way.
     fn record_congestion(&self, times: &Trial) {
-        let sessions = &self.health.sessions;
+        let sessions = &self.executor.sessions;
         let is_late = times.all().any(SignerTime::is_late);
         for signer in times.all() {
             if signer.has_answered() {
@@ -141,7 +141,7 @@ impl KeyTrials {
 
     /// Reads at most as many keys as a process takes trials at once.
     fn leases_of(&self, process: &Holder) -> Vec<KeyId> {
-        let mut keys: Vec<KeyId> = self.health.sessions.read(|table| {
+        let mut keys: Vec<KeyId> = self.executor.sessions.read(|table| {
             let keys = table.get(process).into_iter().flat_map(|session| session.keys.keys());
             keys.take(REPORT_KEYS_MAX).copied().collect()
         });
@@ -152,14 +152,14 @@ impl KeyTrials {
     /// `None`: the holder cannot take a trial. If it is dead or not healthy, the failure detector replaces it.
     async fn measure(&self, key: KeyId, record: &KeyRecord) -> Option<Trial> {
         if self.is_late(key) {
-            self.health.findings.cluster_may_be_slow.notify_one();
+            self.executor.findings.cluster_may_be_slow.notify_one();
         }
 
         let holder = record.holder.as_ref()?;
         let signers = self.executor.view(|view| signers_of(&view, key, record, holder))?;
         let began = Instant::now();
         let ask = |signer: SignerTime| async move {
-            let result = self.health.sessions.trials.ask(&signer.process, key, record.epoch);
+            let result = self.executor.sessions.trials.ask(&signer.process, key, record.epoch);
             let Ok(Ok(measured)) = timeout(ANSWER_MAX, result).await else { return signer };
             SignerTime {
                 round_trip: began.elapsed().saturating_sub(ms(measured.took_ms)),
@@ -168,7 +168,7 @@ impl KeyTrials {
             }
         };
         let read = async {
-            match timeout(ANSWER_MAX, self.health.cluster.linearizable()).await {
+            match timeout(ANSWER_MAX, self.executor.cluster.linearizable()).await {
                 Ok(Ok(())) => began.elapsed(),
                 _ => ANSWER_MAX,
             }
@@ -185,7 +185,7 @@ impl KeyTrials {
         let is_split = self.executor.view(has_share) == Some(true);
 
         for signer in others.iter_mut().chain([&mut holder]) {
-            let memory = self.health.cluster.leadership.memory();
+            let memory = self.executor.cluster.leadership.memory();
             // The key store of a split key is the other signers.
             signer
                 .measured

@@ -18,18 +18,18 @@ fn ms(ms: u32) -> Duration {
 
 /// Runs trials whenever this node is the leader, until openraft has stopped.
 pub(crate) async fn run(nodes: NodeTrials, keys: KeyTrials) -> String {
-    let mut consensus = nodes.health.cluster.roles.clone();
+    let mut consensus = nodes.executor.cluster.roles.clone();
     loop {
         let is_leader = consensus.borrow().state == ServerState::Leader;
         tokio::select! {
             never = nodes.watch(), if is_leader => match never {},
             never = keys.watch(), if is_leader => match never {},
             // A new leader reads the reports again.
-            _ = keys.health.sessions.trials.suspects(), if !is_leader => {}
+            _ = keys.executor.sessions.trials.suspects(), if !is_leader => {}
             changed = consensus.changed() => if changed.is_err() {
                 return "consensus stopped".to_owned();
             },
         }
-        *nodes.health.findings.slow_parts.lock() = SlowParts::default();
+        *nodes.executor.findings.slow_parts.lock() = SlowParts::default();
     }
 }

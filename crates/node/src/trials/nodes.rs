@@ -1,8 +1,8 @@
 //! Runs the trials of the guard nodes.
 
 use super::ms;
-use crate::failover::Surveyor;
-use crate::health::Monitor;
+use crate::failover::{Executor, Surveyor};
+use crate::health::DiskProbe;
 use crate::raft::PeerNetwork;
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 pub(crate) struct NodeTrials {
-    pub(crate) health: Arc<Monitor>,
+    pub(crate) executor: Arc<Executor>,
+    pub(crate) disk: Arc<DiskProbe>,
     pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) network: PeerNetwork,
 }
@@ -27,14 +28,14 @@ pub(crate) struct NodeTrials {
 impl NodeTrials {
     pub(super) async fn watch(&self) -> Infallible {
         // The only voter has no place to move to. The trials of keys show if it is slow.
-        if self.health.cluster.other_voters().is_empty() {
+        if self.executor.cluster.other_voters().is_empty() {
             return std::future::pending().await;
         }
 
         // The last leader may have been slow.
         let mut pause = MEASURE_AGAIN;
         loop {
-            let _is_due = timeout(pause, self.health.findings.cluster_may_be_slow.notified()).await;
+            let _is_due = timeout(pause, self.executor.findings.cluster_may_be_slow.notified()).await;
             let times = self.try_leader().await;
             pause = if self.record(&times) { MEASURE_AGAIN } else { ROUTINE };
             sleep(NODE_TRIAL_PAUSE).await;
@@ -43,7 +44,7 @@ impl NodeTrials {
 
     /// Repeats the trial while the leader is suspected. Returns the last one.
     async fn try_leader(&self) -> NodeTrial {
-        let Monitor { cluster, settings, .. } = &*self.health;
+        let Executor { cluster, settings, .. } = &*self.executor;
         loop {
             let began = Instant::now();
             let trial = self.measure_all().await;
@@ -63,18 +64,18 @@ impl NodeTrials {
     fn record(&self, times: &NodeTrial) -> bool {
         // Without any answer, this node is cut off, which health reports itself.
         let found = if times.others.is_empty() { Vec::new() } else { times.slow_parts() };
-        let mut known = self.health.findings.slow_parts.lock();
+        let mut known = self.executor.findings.slow_parts.lock();
         let is_any_slow = known.record(None, found, Instant::now());
         for node in &times.others {
             if node.was_slow || known.has_lasted(&Subject::Node(node.id)) {
-                self.health.cluster.leadership.record_slow(node.id);
+                self.executor.cluster.leadership.record_slow(node.id);
             }
         }
         is_any_slow
     }
 
     async fn measure_all(&self) -> NodeTrial {
-        let Monitor { cluster, sessions, .. } = &*self.health;
+        let Executor { cluster, sessions, .. } = &*self.executor;
         // An older release does not know the question.
         let ask = |(id, node): (u64, GuardNode)| async move {
             let measured = timeout(ANSWER_MAX, self.network.dial(id, &node).trial()).await.ok()?.ok()?;
@@ -82,7 +83,7 @@ impl NodeTrials {
         };
         let (measured, others) = tokio::join!(
             self.measure_self(),
-            join_all(self.health.cluster.other_voters().into_iter().map(ask))
+            join_all(self.executor.cluster.other_voters().into_iter().map(ask))
         );
 
         NodeTrial {
@@ -97,15 +98,17 @@ impl NodeTrials {
 
     /// Measures how fast this node could commit as the leader.
     pub(crate) async fn measure_self(&self) -> TrialResponse {
-        let Monitor { cluster, disk, peers, .. } = &*self.health;
-        let (round_trip, sync) =
-            tokio::join!(timeout(TRIAL_PART_MAX, self.ping_quorum()), disk.stopwatch.measure(TRIAL_PART_MAX));
+        let cluster = &self.executor.cluster;
+        let (round_trip, sync) = tokio::join!(
+            timeout(TRIAL_PART_MAX, self.ping_quorum()),
+            self.disk.stopwatch.measure(TRIAL_PART_MAX)
+        );
         TrialResponse {
             round_trip_ms: short_millis(round_trip.ok().flatten().unwrap_or(TRIAL_PART_MAX)),
             sync_ms: short_millis(sync),
             heard_keys: self.surveyor.heard_keys().await.of_signers,
             was_slow: cluster.leadership.was_slow(cluster.local.node_id),
-            presence: Some(peers.presence()),
+            presence: Some(self.network.peers.presence()),
         }
     }
 
@@ -114,7 +117,7 @@ impl NodeTrials {
         let began = Instant::now();
         let ping = |(id, node): (u64, GuardNode)| self.network.dial(id, &node).ping();
         let mut pings: FuturesUnordered<_> =
-            self.health.cluster.other_voters().into_iter().map(ping).collect();
+            self.executor.cluster.other_voters().into_iter().map(ping).collect();
         let mut missing = pings.len().div_ceil(2);
         while missing > 0 {
             missing -= usize::from(pings.next().await?.is_ok());

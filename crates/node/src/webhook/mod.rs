@@ -19,7 +19,7 @@ mod unsent;
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
 use crate::config::{Format, Webhook};
-use crate::failover::Findings;
+use crate::failover::Alarms;
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
 use crate::wall_clock::unix_ms;
@@ -49,7 +49,7 @@ const POSTS_MAX: usize = 64;
 /// Sends posts to one receiver while the node runs.
 pub(crate) fn run(
     cluster: Arc<Cluster>,
-    findings: Arc<Findings>,
+    alarms: Arc<Alarms>,
     settings: &Webhook,
     metrics: Arc<WebhookMetrics>,
 ) -> impl Future<Output = String> + use<> {
@@ -58,7 +58,7 @@ pub(crate) fn run(
     let messages_max = link.receiver.messages_max();
     let first_pause = Duration::from_millis(settings.retry_first_ms);
     let delivering = deliver::run(link, waiting, first_pause, Arc::clone(&metrics));
-    let posting = AlarmPoster::new(cluster, findings, posts, metrics, settings, messages_max).run();
+    let posting = AlarmPoster::new(cluster, alarms, posts, metrics, settings, messages_max).run();
     // Both end only with the node.
     async {
         tokio::select! {
@@ -70,7 +70,7 @@ pub(crate) fn run(
 
 struct AlarmPoster {
     cluster: Arc<Cluster>,
-    findings: Arc<Findings>,
+    alarms: Arc<Alarms>,
     posts: mpsc::Sender<Post>,
     metrics: Arc<WebhookMetrics>,
     settings: Webhook,
@@ -93,18 +93,18 @@ struct AlarmPoster {
 impl AlarmPoster {
     fn new(
         cluster: Arc<Cluster>,
-        findings: Arc<Findings>,
+        alarms: Arc<Alarms>,
         posts: mpsc::Sender<Post>,
         metrics: Arc<WebhookMetrics>,
         settings: &Webhook,
         messages_max: usize,
     ) -> Self {
         let leaderless = settings
-            .as_audience(|audience| Notifier::new(&findings.leaderless.lock(), audience, Instant::now()));
+            .as_audience(|audience| Notifier::new(&alarms.leaderless.lock(), audience, Instant::now()));
         Self {
-            receiver: findings.alarms.add_receiver(),
+            receiver: alarms.add_receiver(),
             cluster,
-            findings,
+            alarms,
             posts,
             metrics,
             settings: settings.clone(),
@@ -193,7 +193,7 @@ impl AlarmPoster {
     async fn look(&mut self) {
         let now = Instant::now();
         if self.posts.capacity() > 0 {
-            let open = self.findings.leaderless.lock().clone();
+            let open = self.alarms.leaderless.lock().clone();
             let news = self.settings.as_audience(|audience| self.leaderless.tick(&open, audience, now));
             self.send(Post { messages: self.messages(news), ..self.new_post() });
         }
@@ -218,13 +218,13 @@ impl AlarmPoster {
         let may_be_mixed =
             self.cluster.state.read(|applied| applied.state.rule_version()) <= RULES_WITH_EVENTS;
         if may_be_mixed && self.settings.format == Format::PagerDuty && self.posts.capacity() > 0 {
-            let news = notifier.end_abandoned(&self.findings.alarms.known());
+            let news = notifier.end_abandoned(&self.alarms.known());
             self.send(Post { messages: self.messages(news), ..self.new_post() });
         }
     }
 
     fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
-        let alarms = &self.findings.alarms;
+        let alarms = &self.alarms;
         let step_downs = alarms.step_downs();
         if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {
             let notifier =

@@ -14,7 +14,7 @@ fn poster(node: &LoneNode) -> (AlarmPoster, mpsc::Receiver<Post>) {
     (
         AlarmPoster::new(
             Arc::clone(&node.cluster),
-            Arc::clone(&node.findings),
+            Arc::clone(&node.health.alarms),
             posts,
             Arc::default(),
             &Webhook::default(),
@@ -49,13 +49,13 @@ async fn record(node: &LoneNode) {
         let logged: Vec<_> = node
             .state
             .read(|it| it.state.trail().iter().flat_map(|it| it.alarms.values().cloned()).collect());
-        let records = node.findings.alarms.unlogged(&logged).into_iter();
+        let records = node.health.alarms.unlogged(&logged).into_iter();
         node.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
     }
 }
 
 fn raise_unlogged(node: &LoneNode, key: KeyId) {
-    node.findings.alarms.find(&[(key, node.record(key).name.as_str(), Kind::NoCandidate, "no standby")]);
+    node.health.alarms.find(&[(key, node.record(key).name.as_str(), Kind::NoCandidate, "no standby")]);
 }
 
 #[tokio::test]
@@ -163,7 +163,7 @@ async fn an_alarm_that_began_again_is_told_by_a_node_that_leads_again() {
         raise(&node, key).await;
         poster.look().await;
         assert_eq!(told(&mut waiting), ["alarm key-0"]);
-        node.findings.alarms.follow();
+        node.health.alarms.follow();
         poster.cluster = Arc::clone(&follower.cluster);
         poster.look().await;
     }
@@ -210,7 +210,7 @@ async fn only_the_log_starts_and_ends_an_alarm() {
     raise(&node, key).await;
     assert_eq!(look().await, ["alarm key-0"]);
 
-    node.findings.alarms.find(&[]);
+    node.health.alarms.find(&[]);
     assert_eq!(look().await, [""; 0]);
     record(&node).await;
     assert_eq!(look().await, ["alarm_over key-0"]);
@@ -232,7 +232,7 @@ async fn each_end_says_that_its_key_is_retired() {
     assert!(chat().await.contains("Alarm: key-0: no standby. Help: interlock explain InterlockAlarm"));
 
     node.apply(key, Action::Retire { expected_version: 2, reason: reason("sold") }).await;
-    node.findings.alarms.find(&[]);
+    node.health.alarms.find(&[]);
     record(&node).await;
     assert_eq!(chat().await.matches("Key retired: key-0").count(), 2);
 }

@@ -144,7 +144,7 @@ impl EventStreamer {
             }
         } else {
             if !follow && since.unwrap_or(0) == 0 {
-                self.ended = alarms::ended(&self.shared.findings.alarms, self.cursor.key);
+                self.ended = alarms::ended(&self.shared.health.alarms, self.cursor.key);
             }
             self.history(since, start).await?;
         }
@@ -185,7 +185,7 @@ impl EventStreamer {
     ) -> Result<(), Status> {
         let is_logged = self.shared.state.read(|applied| applied.state.trail().is_some());
         let news =
-            if is_logged { Vec::new() } else { alarms.tick(&self.shared.findings.alarms, self.cursor.key) };
+            if is_logged { Vec::new() } else { alarms.tick(&self.shared.health.alarms, self.cursor.key) };
         let mut events: Vec<_> = news.into_iter().map(alarms::event).collect();
         if self.cursor.key.is_none() {
             events.extend(alarms::certificate_news(warnings, self.shared.certificate_warnings()));

@@ -87,7 +87,7 @@ impl Call<'_> {
             } else {
                 self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
             }
-            self.shared.health.memory.witnesses.lock().entry(key).or_default().set_recorded(&unrecorded);
+            self.shared.health.witnesses.lock().entry(key).or_default().set_recorded(&unrecorded);
         }
         Ok(v1::WitnessResponse {
             foreign_key_ids: foreign.first().map(|_| report.key_id.clone()).into_iter().collect(),
@@ -112,7 +112,7 @@ impl Call<'_> {
 
     /// Returns the blocks that the audit trail lacks.
     fn add_blocks(&self, key: KeyId, blocks: &[Block]) -> Vec<Block> {
-        let mut keys = self.shared.health.memory.witnesses.lock();
+        let mut keys = self.shared.health.witnesses.lock();
         let witnessed = keys.entry(key).or_default();
         let were_included = witnessed.not_included(0).is_none();
         let unrecorded = witnessed.add_blocks(blocks);
@@ -221,13 +221,13 @@ impl Call<'_> {
                 |record: &&KeyRecord| record.is_registered(&self.signer) && record.chain.protocol() == of;
             let record = applied.state.key(key).filter(is_its)?;
             let logged = applied.state.trail().and_then(|trail| trail.chains.get(&key));
-            Some(read(record, logged, self.shared.health.memory.witnesses.lock().entry(key).or_default()))
+            Some(read(record, logged, self.shared.health.witnesses.lock().entry(key).or_default()))
         })
     }
 
     /// Returns whether the key had no finding.
     fn add_finding(&self, key: KeyId, record: &KeyRecord, text: String, version: u64) -> bool {
-        let (mut keys, now) = (self.shared.health.memory.witnesses.lock(), Instant::now());
+        let (mut keys, now) = (self.shared.health.witnesses.lock(), Instant::now());
         let witnessed = keys.entry(key).or_default();
         let is_new = witnessed.finding(record, now).is_none();
         witnessed.add_finding(record, text, version, now);
