@@ -4,51 +4,38 @@
 //! (`interlock-core` does), write durable data (`interlock-store` does) or contain private keys (guard nodes have
 //! none). It enforces the server half of S2: an approval is answered only after it was committed and applied.
 
-mod admission;
-mod audit_wire;
-mod cluster;
+mod alarms;
+mod api;
+mod common;
 pub mod config;
+mod consensus;
 mod data;
-mod divergence;
-mod failover;
-mod health;
-mod http;
-mod leadership;
-mod membership;
-mod metrics;
-mod proposer;
-mod raft;
+mod placement;
 mod restore;
-mod revocations;
 mod run;
-mod service;
 mod sessions;
-mod status_page;
-mod stopping;
 #[cfg(test)]
 mod test_nodes;
 #[cfg(test)]
 mod test_services;
-mod tls;
-mod trail;
-mod trials;
-mod wall_clock;
-mod webhook;
+mod web;
 
-pub use audit_wire::{audit_record_to_wire, describe_event, stored_record_from_wire, stored_record_to_wire};
+pub use alarms::health::certificate as certificate_to_renew;
+pub use alarms::webhook::{TestWebhookError, test_webhook};
+pub use common::audit_wire::{
+    audit_record_to_wire, describe_event, stored_record_from_wire, stored_record_to_wire,
+};
+pub use common::revocations::{RevocationCheck, RevocationError, check_revocations, inherit_revocations};
 pub use config::NodeConfig;
+pub use consensus::raft::founders_digest;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules};
-pub use health::certificate as certificate_to_renew;
-pub use http::set_help_pages;
 pub use interlock_telemetry::http::TokenError;
-pub use raft::founders_digest;
 pub use restore::{
     ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor, Outlook,
     RestoreError, Restored, outlook, restore, restored_record, survivor,
 };
-pub use revocations::{RevocationCheck, RevocationError, check_revocations, inherit_revocations};
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
-pub use webhook::{TestWebhookError, test_webhook};
+pub use web::http::set_help_pages;
 
 /// Errors of a data directory. The command line reports each of them differently.
 pub use interlock_store::identity::TEST_RESTORE_FILE;

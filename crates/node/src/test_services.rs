@@ -1,14 +1,15 @@
 //! The data that services share, on one node with a simulated disk. The node has no ports and no failure detector, so
 //! only the test changes its leases and sessions.
 
-use crate::admission::CallerInfo;
-use crate::cluster::Cluster;
+use crate::alarms::health::{Memory, Monitor};
+use crate::api::Shared;
+use crate::api::admission::CallerInfo;
 use crate::config::Failover;
-use crate::failover::testing::{CLUSTER, add_key, command, raise_rules, reason};
-use crate::health::{DiskProbe, Memory, Monitor};
-use crate::membership::Steady;
-use crate::raft::{Lanes, LocalNode, PeerNetwork, Peers};
-use crate::service::Shared;
+use crate::consensus::cluster::Cluster;
+use crate::consensus::membership::Steady;
+use crate::consensus::raft::{Lanes, LocalNode, PeerNetwork, Peers};
+use crate::data::DiskProbe;
+use crate::placement::testing::{CLUSTER, add_key, command, raise_rules, reason};
 use crate::sessions::KeyReport;
 use crate::test_nodes::eventually;
 use interlock_core::book::RULES_NEWEST;
@@ -70,9 +71,11 @@ impl LoneNode {
 
     async fn of(store: Store, state: Option<StateHandle>) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let tls =
-            crate::tls::load(&CaDirectory::new(dir.path()).issue(&interlock_proto::Identity::node(1)), 1)
-                .unwrap();
+        let tls = crate::common::tls::load(
+            &CaDirectory::new(dir.path()).issue(&interlock_proto::Identity::node(1)),
+            1,
+        )
+        .unwrap();
         let local = LocalNode { cluster: CLUSTER, node_id: 1, incarnation: [1; 16], run: 1, founders: 1 };
         let (state, patience) = (state.unwrap_or(store.state), Duration::from_secs(60));
         let peers = Arc::new(Peers::new(local, store.flushed, store.peers, Steady::new(patience)));

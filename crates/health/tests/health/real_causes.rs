@@ -12,7 +12,7 @@ const SIGNERS: &str = "crates/cli/tests/table/problems/signers.rs";
 const WITNESS: &str = "crates/cli/tests/table/problems/witness.rs";
 const NODES: &str = "crates/node/tests/nodes/problems.rs";
 const WEBHOOK: &str = "crates/node/tests/nodes/webhook.rs";
-const DETECTOR: &str = "crates/node/src/failover/driver_tests.rs";
+const DETECTOR: &str = "crates/node/src/placement/driver_tests.rs";
 const UPGRADE: &str = "chaos-tests/tests/processes/upgrade.rs";
 const DIVERGENCE: &str = "crates/node/tests/nodes/divergence.rs";
 

@@ -2,7 +2,7 @@
 
 use super::tests::{add, cometbft, state};
 use super::*;
-use crate::failover::testing::{acquire, freeze, holder, raise_rules};
+use crate::placement::testing::{acquire, freeze, holder, raise_rules};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
 use interlock_core::generic::GenericClaim;
@@ -148,7 +148,7 @@ fn tezos_watermarks_are_old_if_they_are_behind_any_kind_of_message() {
 #[test]
 fn the_highest_watermark_counts_whichever_signer_has_it() {
     let add = cometbft("val", "a");
-    let state = approved(&add, [crate::failover::testing::intent(crate::failover::testing::position(200))]);
+    let state = approved(&add, [crate::placement::testing::intent(crate::placement::testing::position(200))]);
     for (alpha, beta) in [(120, 300), (300, 120)] {
         let given = [watermark(&add, "alpha", floor(alpha)), watermark(&add, "beta", floor(beta))];
         assert_eq!(result(&state, &add, &given), (true, 300));

@@ -4,7 +4,7 @@
 
 use super::start::raft_config;
 use crate::config::Timing;
-use crate::failover::testing::{CLUSTER, raise_rules};
+use crate::placement::testing::{CLUSTER, raise_rules};
 use crate::test_nodes::{config_in, eventually};
 use futures::{Stream, StreamExt as _, stream};
 use interlock_disk::SimDisk;

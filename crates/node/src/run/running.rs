@@ -1,9 +1,10 @@
 //! A running node: its alarms and counters, how it stops, and why it stopped.
 
-use crate::divergence::Finding;
-use crate::failover::{Alarms, Findings};
-use crate::leadership::Leadership;
-use crate::raft::{PeerNetwork, Roles};
+use crate::alarms::Alarms;
+use crate::consensus::divergence::Finding;
+use crate::consensus::leadership::Leadership;
+use crate::consensus::raft::{PeerNetwork, Roles};
+use crate::placement::Findings;
 use interlock_store::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
 //! The two gRPC servers, with their services and limits.
 
-use crate::admission::{Admit, Port};
+use crate::api::admission::{Admit, Port};
+use crate::api::{GuardService, MembershipService, OperatorService, PeerService, Shared};
+use crate::common::stopping::stopped;
 use crate::config::{CLIENT_MESSAGE_BYTES_MAX, Listen};
-use crate::raft::MESSAGE_BYTES_MAX;
+use crate::consensus::raft::MESSAGE_BYTES_MAX;
 use crate::run::StartError;
-use crate::service::{GuardService, MembershipService, OperatorService, PeerService, Shared};
-use crate::stopping::stopped;
 use interlock_host::Listener;
 use interlock_proto::raft::raft_server::RaftServer;
 use interlock_proto::v1::guard_server::GuardServer;

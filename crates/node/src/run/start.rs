@@ -1,31 +1,32 @@
 //! `node start` opens the data directory, joins Raft and serves requests. The order matters: first the lock and the
 //! identity, then the log, then peers, then signers and operators.
 
-use crate::admission::Port;
-use crate::cluster::Cluster;
+use crate::alarms::Recorder;
+use crate::alarms::announcements::follow_announcements;
+use crate::alarms::health::{Memory, Monitor};
+use crate::alarms::webhook;
+use crate::api::admission::Port;
+use crate::api::{PeerService, Shared, describe, raise_once, raise_to};
+use crate::common::metrics::{self, Metrics};
+use crate::common::revocations;
+use crate::common::stopping::until;
+use crate::common::tls;
 use crate::config::{ConfigError, Format, NodeConfig, Storage, Webhook, WebhookError};
-use crate::divergence::{self, ChainAsker, Comparison};
-use crate::failover;
-use crate::health::announcements::follow_announcements;
-use crate::health::{DiskProbe, Memory, Monitor};
-use crate::http::{self, Site};
-use crate::membership::{Steady, finish_changes};
-use crate::metrics::{self, Metrics};
-use crate::proposer::applied_log;
-use crate::raft::{
+use crate::consensus::cluster::Cluster;
+use crate::consensus::divergence::{self, ChainAsker, Comparison};
+use crate::consensus::membership::{Steady, finish_changes};
+use crate::consensus::proposer::applied_log;
+use crate::consensus::raft::{
     JOINED_LATER, Lanes, LocalNode, PeerNetwork, Peers, follow_members, founders_digest, join, limit_log,
     save_marks, watch_quorum,
 };
-use crate::revocations;
+use crate::data::DiskProbe;
+use crate::placement;
+use crate::placement::trials::{self, KeyTrials};
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
-use crate::service::{PeerService, Shared, describe, raise_once, raise_to};
-use crate::status_page::{self, Scraped, StatusPage};
-use crate::stopping::until;
-use crate::tls;
-use crate::trail::Recorder;
-use crate::trials::{self, KeyTrials};
-use crate::webhook;
+use crate::web::http::{self, Site};
+use crate::web::status_page::{self, Scraped, StatusPage};
 use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
 use interlock_host::Listener;
@@ -219,7 +220,7 @@ fn start_observers(
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
     tasks.spawn(until(
         stopping.clone(),
-        failover::run(Arc::clone(&shared.executor), Arc::clone(&shared.peers)),
+        placement::run(Arc::clone(&shared.executor), Arc::clone(&shared.peers)),
     ));
     tasks.spawn(until(stopping.clone(), Arc::clone(health).run()));
     let recorder = Recorder { health: Arc::clone(health), proposer: shared.proposer.clone() };
@@ -245,7 +246,7 @@ fn start_observers(
         tasks.spawn(until(stopping.clone(), posting));
     }
     let follows = config.leader_follows_lease.then_some(config.leader_follows);
-    let placing = failover::place_leader(Arc::clone(&shared.surveyor), shared.region.clone(), follows);
+    let placing = placement::place_leader(Arc::clone(&shared.surveyor), shared.region.clone(), follows);
     tasks.spawn(until(stopping.clone(), placing));
 }
 

@@ -14,6 +14,7 @@ mod reports_tests;
 #[cfg(test)]
 mod tests;
 pub(crate) mod trials;
+pub(crate) mod witnessed;
 
 pub(crate) use cadence::Cadence;
 pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};

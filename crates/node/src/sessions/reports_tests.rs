@@ -1,7 +1,7 @@
 //! What a session keeps of the reports of its process, and who learns of them.
 
 use super::*;
-use crate::failover::testing::{KEY, World, holder, position, report};
+use crate::placement::testing::{KEY, World, holder, position, report};
 use futures::FutureExt as _;
 use interlock_core::Epoch;
 

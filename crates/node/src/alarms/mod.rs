@@ -1,0 +1,16 @@
+//! Finds problems, and tells operators about them.
+//!
+//! `health` gathers the facts. `incidents` has the alarms of the leader, and `recorder` puts them into the log.
+//! `webhook` sends them. `announcements` begins and ends planned work, which mutes some of them.
+
+pub(crate) mod announcements;
+pub(crate) mod health;
+mod incidents;
+mod leaderless;
+mod news;
+mod recorder;
+pub(crate) mod webhook;
+
+pub(crate) use incidents::{Alarms, News, alarm_age};
+pub(crate) use news::AlarmNews;
+pub(crate) use recorder::Recorder;

@@ -1,0 +1,162 @@
+//! Delivers the posts one after the other. After a failure, it waits and then tries again, with newer alarms first.
+//! While no post waits, it checks that the receiver would get one.
+
+use super::link::Link;
+use super::message::Post;
+use super::queue::{Queue, QueuedPost};
+use crate::common::metrics::WebhookMetrics;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+use tracing::{info, warn};
+
+pub(super) const TOO_MANY: &str = "too many messages wait for the webhook";
+
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Longest pause that a receiver may request.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
+
+/// Runs until the sender is dropped and nothing waits any more.
+pub(super) async fn run(
+    link: Link,
+    mut waiting: mpsc::Receiver<Post>,
+    first_pause: Duration,
+    metrics: Arc<WebhookMetrics>,
+) {
+    let mut delivery = Delivery::new(link, first_pause, metrics);
+    loop {
+        while let Ok(post) = waiting.try_recv() {
+            delivery.add(&post);
+        }
+        let Some(next) = delivery.queue.take() else {
+            delivery.ticket = None;
+            tokio::select! {
+                post = waiting.recv() => match post {
+                    Some(post) => delivery.add(&post),
+                    None => return,
+                },
+                () = delivery.check_receiver() => {}
+            }
+            continue;
+        };
+        let Some(pause) = delivery.deliver(next).await else { continue };
+        let pause = tokio::time::sleep(pause);
+        tokio::pin!(pause);
+        loop {
+            tokio::select! {
+                () = &mut pause => break,
+                Some(post) = waiting.recv() => delivery.add(&post),
+            }
+        }
+    }
+}
+
+struct Delivery {
+    link: Link,
+    queue: Queue,
+    metrics: Arc<WebhookMetrics>,
+    first_pause: Duration,
+    /// Failures in a row.
+    failed: u32,
+    /// Its part of the late alarms in the metrics.
+    late: usize,
+    /// See [`Post::ticket`].
+    ticket: Option<Arc<()>>,
+    /// The cluster and the node of the newest post.
+    sender: (String, u64),
+}
+
+impl Delivery {
+    fn new(link: Link, first_pause: Duration, metrics: Arc<WebhookMetrics>) -> Self {
+        let sender = (String::new(), 0);
+        Self { link, queue: Queue::default(), metrics, first_pause, failed: 0, late: 0, ticket: None, sender }
+    }
+
+    fn add(&mut self, post: &Post) {
+        self.ticket = Some(Arc::clone(&post.ticket));
+        self.sender = (post.cluster.clone(), post.node);
+        for post in self.link.receiver.queued_posts(post, Instant::now()) {
+            for dropped in self.queue.add(post) {
+                self.metrics.dropped.add_one();
+                self.count_lost_alarm(&dropped, TOO_MANY);
+            }
+        }
+    }
+
+    /// Tries to deliver a post. Returns the pause before the next attempt, if it failed.
+    async fn deliver(&mut self, (at, post): (usize, QueuedPost)) -> Option<Duration> {
+        let failure = match self.link.post(&post.body).await {
+            Ok(webhook) => {
+                if self.failed > 0 {
+                    info!(webhook, failed = self.failed, "webhook message sent");
+                }
+                self.failed = 0;
+                self.metrics.delivered.add_one();
+                self.count_late(None);
+                return None;
+            }
+            Err(failure) => failure,
+        };
+        let error = &failure.why;
+        let pause = self.pause();
+        self.failed = self.failed.saturating_add(1);
+
+        if !failure.may_pass {
+            warn!(error, "webhook message rejected; dropped");
+            self.give_up(&post, error);
+            self.count_late(None);
+            return None;
+        }
+
+        let pause = failure.retry_after.map_or(pause, |wanted| wanted.clamp(pause, RETRY_AFTER_MAX));
+        warn!(error, tried = self.failed, pause_ms = pause.as_millis(), "webhook unreachable; retrying");
+        if let Some(too_old) = self.queue.failed((at, post), Instant::now()) {
+            warn!(error, "webhook unreachable; message dropped");
+            self.give_up(&too_old, error);
+        }
+        self.count_late(Some(error));
+        Some(pause)
+    }
+
+    /// Waits until a check is due, and makes it. After a lost post, only another post shows that the receiver works.
+    async fn check_receiver(&mut self) {
+        if self.failed == 0 {
+            tokio::time::sleep(self.link.probe_after()).await;
+            return self.link.probe().await;
+        }
+
+        tokio::time::sleep(self.pause()).await;
+        let (cluster, node) = self.sender.clone();
+        for body in self.link.receiver.notice_of_loss(cluster, node, crate::common::wall_clock::unix_ms()) {
+            match self.link.post(&body).await {
+                Ok(_) => self.failed = 0,
+                Err(_) => self.failed = self.failed.saturating_add(1),
+            }
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        self.first_pause.saturating_mul(1 << self.failed.min(16)).min(PAUSE_MAX)
+    }
+
+    fn give_up(&self, post: &QueuedPost, why: &str) {
+        self.metrics.given_up.add_one();
+        self.count_lost_alarm(post, why);
+    }
+
+    fn count_late(&mut self, why: Option<&str>) {
+        let before = std::mem::replace(&mut self.late, self.queue.late_alarms());
+        self.metrics.alarms.wait(before, self.late, why);
+    }
+
+    fn count_lost_alarm(&self, post: &QueuedPost, why: &str) {
+        if post.is_alarm() {
+            self.metrics.alarms.lose(why, Instant::now());
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "deliver_tests.rs"]
+mod tests;

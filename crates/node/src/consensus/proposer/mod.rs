@@ -1,0 +1,492 @@
+//! Proposes commands and returns their results. Waiting commands are combined into batches. Errors have two classes
+//! that callers must separate: not committed, and unknown.
+//!
+//! Invariants: `NotCommitted` is returned only in two cases. Either the error variant of openraft says that the entry
+//! was never appended, or the command was never sent to openraft. A command takes an identity lease from its holder
+//! only if the leader of this term has admitted it ([`IdentityLeases`]).
+
+pub(crate) mod applied_log;
+mod identity;
+mod notes;
+mod own_disk;
+mod reply;
+mod trace;
+
+pub(crate) use identity::IdentityLeases;
+pub(crate) use trace::nanos;
+
+use crate::common::metrics::ProposalMetrics;
+use crate::consensus::leadership::{Leadership, wait_for_quorum};
+use crate::consensus::proposer::own_disk::OwnDisk;
+use crate::consensus::proposer::reply::{PendingVerdict, VerdictSender};
+use crate::consensus::proposer::trace::ApprovalTrace;
+use crate::sessions::key_files::KeyFiles;
+use futures::future::join_all;
+use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
+use interlock_core::identity::Move;
+use interlock_core::{Action, Command, Denial, Epoch, Reason, State, Verdict};
+use interlock_proto::RequestId;
+use interlock_store::{Batch, LeaderId, Raft, StateHandle, TypeConfig};
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResponse;
+
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::Instant;
+
+/// Commands that may wait. If the queue is full, new ones are rejected immediately.
+const QUEUE_COMMANDS_MAX: usize = 32_768;
+/// Commands in one batch. This is enough for the attesters of one slot with 50,000 keys. An approval has about 200
+/// bytes, so a full batch of them is below the size limit of an entry. If a batch is too large, it is split into
+/// several entries.
+const BATCH_COMMANDS_MAX: usize = 2048;
+/// Batches that are not on this node's own disk yet. During an fsync, more commands arrive, and they travel together in
+/// the next batch. Batches do not wait for the followers' answers here, because that would add a second round trip.
+const BATCHES_UNSYNCED_MAX: usize = 4;
+/// Batches without a result, including those that wait only for followers.
+const BATCHES_IN_FLIGHT_MAX: usize = 256;
+/// Longest wait for a result. After that, the outcome is unknown.
+const VERDICT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why there is no result.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ProposeError {
+    /// Certainly not committed.
+    #[error("not committed: {message}")]
+    NotCommitted { leader: Option<u64>, message: String },
+    /// The command may have been committed.
+    #[error("outcome unknown: {0}")]
+    Unknown(String),
+}
+
+/// The error for a command that never reached openraft.
+pub(crate) fn not_proposed(why: impl ToString) -> ProposeError {
+    ProposeError::NotCommitted { leader: None, message: why.to_string() }
+}
+
+/// A command in the queue, and where its result goes.
+struct Waiting {
+    command: Command,
+    answer: VerdictSender,
+}
+
+/// What this node keeps of a command that was sent.
+struct SentCommand {
+    answer: VerdictSender,
+    /// The admitted move of an identity lease. It must be settled when its result is known.
+    moved: Option<Move>,
+}
+
+/// What is necessary to check and append commands.
+#[derive(Clone)]
+struct Appender {
+    raft: Raft,
+    own_disk: OwnDisk,
+    identity: Arc<IdentityLeases>,
+    /// The newest rule version that was seen in force. Rule versions never decrease, so every node can read at least
+    /// the commands of this version.
+    rules: Arc<AtomicU32>,
+    state: StateHandle,
+    /// See [`Proposer::by`].
+    author: Option<Reason>,
+}
+
+/// Handle for proposing commands. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Proposer {
+    queue: mpsc::Sender<Waiting>,
+    state: StateHandle,
+    appender: Appender,
+    metrics: Arc<ProposalMetrics>,
+    key_files: Arc<KeyFiles>,
+}
+
+impl Proposer {
+    /// Starts the task that builds batches. It ends when the last handle is dropped.
+    pub(crate) fn start(
+        raft: Raft,
+        leadership: Leadership,
+        state: StateHandle,
+        metrics: Arc<ProposalMetrics>,
+        key_files: Arc<KeyFiles>,
+    ) -> Self {
+        let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
+        let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
+        let appender = Appender {
+            identity,
+            raft,
+            own_disk: OwnDisk::new(leadership.clone()),
+            rules: Arc::default(),
+            state: state.clone(),
+            author: None,
+        };
+        let in_flight = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
+        tokio::spawn(run(appender.clone(), leadership, waiting, in_flight));
+        Self { queue, state, appender, metrics, key_files }
+    }
+
+    pub(crate) fn identity(&self) -> &IdentityLeases {
+        &self.appender.identity
+    }
+
+    /// Proposes one command and waits for its result. A command that this release does not understand is rejected: in
+    /// the log, it would stop every node that reads it.
+    pub(crate) async fn propose(&self, command: Command) -> Result<Verdict, ProposeError> {
+        self.propose_as(None, command).await
+    }
+
+    /// Like [`Self::propose`], with the request ID of the caller.
+    pub(crate) async fn propose_as(
+        &self,
+        id: Option<RequestId>,
+        command: Command,
+    ) -> Result<Verdict, ProposeError> {
+        match self.submit(id, command, |waiting| self.queue.try_send(waiting).is_ok())? {
+            Submitted::Refused(denial) => Ok(Verdict::Denied(denial)),
+            Submitted::Waits(verdict) => decided(verdict, Instant::now() + VERDICT_TIMEOUT).await,
+        }
+    }
+
+    /// Proposes many commands in this order and waits for the result of each. They use the same queue and the same
+    /// batches as other commands, unless they have an author.
+    pub(crate) async fn propose_each(&self, commands: Vec<Command>) -> Vec<Result<Verdict, ProposeError>> {
+        let mut signed = Vec::new();
+        let mut enqueue = |waiting| match self.appender.author {
+            Some(_) => {
+                signed.push(waiting);
+                true
+            }
+            None => self.queue.try_send(waiting).is_ok(),
+        };
+        let submitted: Vec<_> =
+            commands.into_iter().map(|command| self.submit(None, command, &mut enqueue)).collect();
+        self.send_apart(signed);
+
+        let deadline = Instant::now() + VERDICT_TIMEOUT;
+        let mut verdicts = Vec::with_capacity(submitted.len());
+        for verdict in submitted {
+            verdicts.push(match verdict {
+                Ok(Submitted::Waits(verdict)) => decided(verdict, deadline).await,
+                Ok(Submitted::Refused(denial)) => Ok(Verdict::Denied(denial)),
+                Err(error) => Err(error),
+            });
+        }
+        verdicts
+    }
+
+    /// Whether this command must be checked against the state before it is proposed. Approvals avoid the check, because
+    /// reading the state can wait for `apply`. Every release understands an approval with a lease. An approval without
+    /// a lease needs the check until a rule version with shared keys was seen in force.
+    fn needs_state_check(&self, command: &Command) -> bool {
+        match command.action {
+            Action::Approve { epoch, .. } => {
+                epoch == Epoch::NONE && self.appender.rules.load(Ordering::Relaxed) < RULES_WITH_SHARED
+            }
+            _ => true,
+        }
+    }
+
+    fn submit(
+        &self,
+        id: Option<RequestId>,
+        command: Command,
+        enqueue: impl FnOnce(Waiting) -> bool,
+    ) -> Result<Submitted, ProposeError> {
+        // This also stops a signer that has no witness, or has not learned of the hold yet.
+        if matches!(command.action, Action::Approve { .. } | Action::Reserve { .. })
+            && let Some(hold) = self.key_files.hold(command.key, std::time::Instant::now())
+        {
+            return Err(not_proposed(hold.reason));
+        }
+        if self.needs_state_check(&command) {
+            let readable = self.state.read(|applied| {
+                self.appender.rules.store(applied.state.rule_version(), Ordering::Relaxed);
+                check_understood(&applied.state, &command)?;
+                Ok(applied.state.book().check_readable(&command))
+            })?;
+            match readable {
+                Ok(()) => {}
+                Err(denial) if self.appender.raft.is_leader() => return Ok(Submitted::Refused(denial)),
+                // The node may be behind, and not know the rules in force.
+                Err(denial) => return Err(not_proposed(denial)),
+            }
+        }
+        let (answer, mut verdict) = reply::open(&self.metrics, &command);
+        verdict.trace = ApprovalTrace::begin(id, &command);
+        if !enqueue(Waiting { command, answer }) {
+            return Err(not_proposed(format!(
+                "overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry"
+            )));
+        }
+        Ok(Submitted::Waits(verdict))
+    }
+}
+
+/// A command that waits for its result, or a refusal by the rules in force.
+enum Submitted {
+    Refused(Denial),
+    Waits(PendingVerdict),
+}
+
+/// Waits for the result until `deadline`. Without a result, the outcome is unknown.
+async fn decided(verdict: PendingVerdict, deadline: Instant) -> Result<Verdict, ProposeError> {
+    match tokio::time::timeout_at(deadline, verdict.wait()).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(_)) => Err(ProposeError::Unknown("the node is shutting down".into())),
+        Err(_) => Err(ProposeError::Unknown(format!("no decision within {VERDICT_TIMEOUT:?}"))),
+    }
+}
+
+impl Proposer {
+    /// Proposes commands that belong together. They do not wait in the queue, and share one entry or as few as
+    /// possible. Returns one result for each command, in order.
+    pub(crate) async fn propose_all(&self, commands: Vec<Command>) -> Vec<Result<Verdict, ProposeError>> {
+        let understood = self.state.read(|applied| {
+            commands.iter().try_for_each(|command| {
+                check_understood(&applied.state, command)?;
+                applied.state.book().check_readable(command).map_err(not_proposed)
+            })
+        });
+        if let Err(error) = understood {
+            return commands.iter().map(|_| Err(error.clone())).collect();
+        }
+        let open = |command| {
+            let (answer, verdict) = reply::open(&self.metrics, &command);
+            (Waiting { command, answer }, verdict)
+        };
+        let (waiting, verdicts): (Vec<_>, Vec<_>) = commands.into_iter().map(open).unzip();
+        self.send_apart(waiting);
+        let deadline = Instant::now() + VERDICT_TIMEOUT;
+        join_all(verdicts.into_iter().map(|verdict| decided(verdict, deadline))).await
+    }
+
+    fn send_apart(&self, mut waiting: Vec<Waiting>) {
+        if waiting.is_empty() {
+            return;
+        }
+        let appender = self.appender.clone();
+        // The task continues after a timeout. So the admitted moves are settled when their result is known,
+        // however late.
+        tokio::spawn(async move {
+            while !waiting.is_empty() {
+                let rest = waiting.split_off(waiting.len().min(BATCH_COMMANDS_MAX));
+                send_all(appender.clone(), std::mem::replace(&mut waiting, rest), &mut None).await;
+            }
+        });
+    }
+}
+
+fn check_understood(state: &State, command: &Command) -> Result<(), ProposeError> {
+    // This check is stricter than the log needs. The command must be understood in every state in which it may be
+    // applied.
+    let understood = match command.action {
+        Action::RaiseRules { rules, .. } if rules > RULES_NEWEST => Err(NotUnderstood { asked: rules }),
+        _ => state.book().understands(command),
+    };
+    understood.map_err(not_proposed)
+}
+
+/// Limits how many batches are open at the same time.
+struct Slots {
+    /// Freed when the batch is on this node's disk, or has its result.
+    unsynced: Option<OwnedSemaphorePermit>,
+    /// Freed when the batch has its result.
+    _in_flight: OwnedSemaphorePermit,
+}
+
+/// Combines waiting commands into batches, and sends each batch as soon as it has its slots.
+async fn run(
+    appender: Appender,
+    leadership: Leadership,
+    mut waiting: mpsc::Receiver<Waiting>,
+    in_flight: Arc<Semaphore>,
+) {
+    let unsynced = Arc::new(Semaphore::new(BATCHES_UNSYNCED_MAX));
+    let patience = Duration::from_millis(appender.raft.config().election_timeout_max);
+    let mut batch = Vec::new();
+    loop {
+        let mut free = pin!(free_slots(&in_flight, &unsynced));
+        let slots = match tokio::time::timeout(patience, &mut free).await {
+            Ok(slots) => slots,
+            Err(_) => reject_until_free(free, &mut waiting).await,
+        };
+        let Some(slots) = slots else { return };
+        if waiting.recv_many(&mut batch, BATCH_COMMANDS_MAX).await == 0 {
+            return;
+        }
+        leadership.wait_for_takeover().await;
+        batch.retain(|item: &Waiting| item.answer.is_awaited());
+        if !batch.is_empty() {
+            batch.iter_mut().for_each(|item| item.answer.taken());
+            tokio::spawn(send(appender.clone(), std::mem::take(&mut batch), slots));
+        }
+    }
+}
+
+async fn free_slots(in_flight: &Arc<Semaphore>, unsynced: &Arc<Semaphore>) -> Option<Slots> {
+    let in_flight = Arc::clone(in_flight).acquire_owned().await.ok()?;
+    let unsynced = Arc::clone(unsynced).acquire_owned().await.ok()?;
+    Some(Slots { unsynced: Some(unsynced), _in_flight: in_flight })
+}
+
+/// Rejects waiting commands until a slot is free. Call this if no open batch got a result for a whole election timeout:
+/// then a majority is unreachable or far too slow. The waiting commands were never sent to openraft, so their callers
+/// may ask another node. Returns `None` if the proposer has stopped.
+async fn reject_until_free(
+    mut free: Pin<&mut impl Future<Output = Option<Slots>>>,
+    waiting: &mut mpsc::Receiver<Waiting>,
+) -> Option<Slots> {
+    let mut rejected = Vec::new();
+    loop {
+        tokio::select! {
+            biased;
+            slots = &mut free => return slots,
+            taken = waiting.recv_many(&mut rejected, BATCH_COMMANDS_MAX) => {
+                if taken == 0 {
+                    return None;
+                }
+            }
+        }
+        let answers = rejected.drain(..).map(|item| item.answer).collect();
+        answer_all(answers, Err(not_proposed("no commits: this node may have lost its quorum")));
+    }
+}
+
+async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
+    send_all(appender, waiting, &mut slots.unsynced).await;
+}
+
+/// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
+/// commands need more than one batch, the last batch frees it.
+async fn send_all(appender: Appender, waiting: Vec<Waiting>, unsynced: &mut Option<OwnedSemaphorePermit>) {
+    let stamp = appender.stamp();
+    let Appender { raft, own_disk, identity, rules, .. } = appender;
+    let leader = identity.leadership();
+    let (mut commands, mut sent) = admit_all(&identity, leader, waiting);
+    while !sent.is_empty() {
+        let begun = Instant::now();
+        let batch = Batch::of_front(&mut commands, rules.load(Ordering::Relaxed), stamp.clone());
+        // A command that cannot be encoded is rejected alone.
+        let rest = sent.split_off(batch.as_ref().map_or(1, |batch| batch.commands().len()));
+        let these = std::mem::replace(&mut sent, rest);
+        let took = begun.elapsed();
+        these.iter().for_each(|item| item.answer.encoded(took));
+        // Commands that were admitted in this term may be appended only in this term.
+        let in_term = leader.filter(|_| these.iter().any(|item| item.moved.is_some()));
+        let outcome = match batch {
+            Ok(batch) => {
+                let held = if sent.is_empty() { unsynced.take() } else { None };
+                let mut writing = pin!(write(&raft, batch.clone(), in_term));
+                let written = tokio::select! {
+                    biased;
+                    written = &mut writing => written,
+                    () = batch.on_disk() => {
+                        drop(held);
+                        writing.await
+                    }
+                };
+                if written.is_ok() {
+                    own_disk.committed(batch, begun.elapsed());
+                }
+                written
+            }
+            Err(error) => Err(not_proposed(error)),
+        };
+        settle_all(&identity, &these, &outcome);
+        answer_all(these.into_iter().map(|item| item.answer).collect(), outcome);
+    }
+}
+
+/// Rejects commands that would take an identity lease from a holder that may still run.
+fn admit_all(
+    identity: &IdentityLeases,
+    leader: Option<LeaderId>,
+    waiting: Vec<Waiting>,
+) -> (Vec<Command>, Vec<SentCommand>) {
+    let (mut commands, mut sent) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
+    for Waiting { command, answer } in waiting {
+        match identity.admit(leader, &command) {
+            Ok(moved) => {
+                commands.push(command);
+                sent.push(SentCommand { answer, moved });
+            }
+            Err(refused) => answer_all(vec![answer], Err(not_proposed(refused))),
+        }
+    }
+    (commands, sent)
+}
+
+/// Settles the moves of identity leases in a batch, unless its outcome is unknown. Then they stay open until the term
+/// ends, because the entry can be committed only in this term.
+fn settle_all(identity: &IdentityLeases, sent: &[SentCommand], outcome: &Result<Vec<Verdict>, ProposeError>) {
+    if !matches!(outcome, Err(ProposeError::Unknown(_))) {
+        sent.iter().filter_map(|item| item.moved).for_each(|moved| identity.settle(moved));
+    }
+}
+
+async fn write(raft: &Raft, batch: Batch, in_term: Option<LeaderId>) -> Result<Vec<Verdict>, ProposeError> {
+    wait_for_quorum(raft).await;
+    let written = match in_term {
+        Some(leader) => write_in_term(raft, batch, leader).await,
+        None => raft.client_write(batch).await,
+    };
+    match written {
+        Ok(response) => Ok(response.data.0),
+        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+            Err(ProposeError::NotCommitted { leader: forward.leader_id, message: not_leader_text(&forward) })
+        }
+        Err(error) => Err(ProposeError::Unknown(error.to_string())),
+    }
+}
+
+/// Why this node does not propose: said to signers and operators.
+fn not_leader_text(forward: &ForwardToLeader<TypeConfig>) -> String {
+    match (forward.leader_id, &forward.reason) {
+        (Some(leader), _) => format!("node {leader} is the leader"),
+        // This leader, or its network, is too slow. No other node is elected while the voters still receive its
+        // messages.
+        (None, ForwardReason::LeaseExpired) => {
+            "this node is the leader, but a majority of the voters answers too late: check the load of machines and network"
+                .to_owned()
+        }
+        (None, _) => "no leader is known".to_owned(),
+    }
+}
+
+/// Appends a batch, if this node still leads in the same term at that moment.
+async fn write_in_term(
+    raft: &Raft,
+    batch: Batch,
+    leader: LeaderId,
+) -> Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {
+    let (responder, completed) = ProgressResponder::complete_only();
+    raft.write(batch).with_leader(leader).responder(responder).await.map_err(RaftError::Fatal)?;
+    let outcome = completed.await.map_err(|_| RaftError::Fatal(Fatal::Stopped))?;
+    outcome.map_err(RaftError::APIError)
+}
+
+/// Sends each caller its result. If a caller has stopped waiting, its channel is closed. That is not an error.
+fn answer_all(answers: Vec<VerdictSender>, outcome: Result<Vec<Verdict>, ProposeError>) {
+    match outcome {
+        Ok(verdicts) => {
+            assert_eq!(verdicts.len(), answers.len(), "one verdict for each command of a batch");
+            for (answer, verdict) in answers.into_iter().zip(verdicts) {
+                let _ = answer.send(Ok(verdict));
+            }
+        }
+        Err(error) => {
+            for answer in answers {
+                let _ = answer.send(Err(error.clone()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod commands_tests;
+#[cfg(test)]
+mod tests;
