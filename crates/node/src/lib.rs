@@ -11,7 +11,6 @@ pub mod config;
 mod consensus;
 mod data;
 mod placement;
-mod restore;
 mod run;
 mod sessions;
 #[cfg(test)]
@@ -30,10 +29,6 @@ pub use config::NodeConfig;
 pub use consensus::raft::founders_digest;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules};
 pub use interlock_telemetry::http::TokenError;
-pub use restore::{
-    ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor, Outlook,
-    RestoreError, Restored, outlook, restore, restored_record, survivor,
-};
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
 pub use web::http::set_help_pages;
 

@@ -45,6 +45,7 @@ const SHARES: &str = "interlock-shares";
 const PROTO: &str = "interlock-proto";
 const STORE: &str = "interlock-store";
 const NODE: &str = "interlock-node";
+const RESTORE: &str = "interlock-restore";
 const CLIENT: &str = "interlock-client";
 const SIGNER: &str = "interlock-signer";
 const TOYCHAIN: &str = "interlock-toychain";
@@ -64,7 +65,7 @@ const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 
-const ARROWS: [Arrow; 41] = [
+const ARROWS: [Arrow; 42] = [
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
@@ -79,6 +80,7 @@ const ARROWS: [Arrow; 41] = [
     arrow(PLANNER, &[CORE, HEALTH], &[DISK]),
     arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
+    arrow(RESTORE, &[CORE, DISK, STORE], &[]),
     arrow(HTTP, &[HOST], &[TLS]),
     arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
@@ -138,7 +140,7 @@ const ARROWS: [Arrow; 41] = [
         CLI,
         &[
             CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH,
-            CHAOS, CHECKER, COMMAND, TLS, HTTP, HEALTH,
+            CHAOS, CHECKER, COMMAND, TLS, HTTP, HEALTH, RESTORE,
         ],
         &[GATE, HOST, LEASE, PRIVVAL, STORE, TESTKIT],
     ),
@@ -153,7 +155,7 @@ const ARROWS: [Arrow; 41] = [
         TURMOIL,
         &[
             CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS,
-            TESTKIT, MESSAGES, PRIVVAL, SHARES, HEALTH,
+            TESTKIT, MESSAGES, PRIVVAL, SHARES, HEALTH, RESTORE,
         ],
         &[],
     ),

@@ -20,7 +20,7 @@ const ORDERS: [Order; 2] = [
             &["config"],
             &["common"],
             &["data", "sessions"],
-            &["consensus", "restore"],
+            &["consensus"],
             &["placement"],
             &["alarms"],
             &["api"],

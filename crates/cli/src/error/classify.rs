@@ -9,9 +9,10 @@ use interlock_command::error::classify::{guard_code, key_code, key_file_code, tl
 use interlock_command::error::codes::{self, Code};
 use interlock_disk::LockError;
 use interlock_node::{
-    BackupError, DirectoryError, FormatError, IdentityError, RestoreError, StoreOpenError, SurvivorError,
+    BackupError, DirectoryError, FormatError, IdentityError, StoreOpenError, SurvivorError,
 };
 use interlock_proto::MembersRefusal;
+use interlock_restore::RestoreError;
 use interlock_signer::{DealingError, SharesError};
 
 pub(crate) fn operator_code(error: &OperatorError) -> &'static Code {
@@ -66,7 +67,6 @@ pub(crate) fn backup_code(error: &BackupError) -> &'static Code {
 
 pub(crate) fn restore_code(error: &RestoreError) -> &'static Code {
     match error {
-        RestoreError::Config(_) | RestoreError::ClusterNamed(_) => &codes::CONFIG_WRONG,
         RestoreError::Floors(_) | RestoreError::Refused { .. } => &codes::FLOORS_MISSING,
         RestoreError::Reason(_) => &codes::BAD_ARGUMENT,
         RestoreError::Directory(interlock_node::RestoreDirectoryError::Format(error)) => {

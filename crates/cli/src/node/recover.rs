@@ -55,7 +55,7 @@ pub(crate) async fn run(args: &NodeRecoverArgs) -> Result<(), CliError> {
     if !args.look && args.floors.is_empty() {
         return Err(CliError::FloorsMissing);
     }
-    let survivor = interlock_node::survivor(&config.data_dir, &args.from).await?;
+    let survivor = interlock_restore::survivor(&config.data_dir, &args.from).await?;
     let last = survivor.last.map_or_else(
         || "empty log".to_owned(),
         |last| format!("log up to entry {} of term {}", last.index, last.leader_id.term),

@@ -69,7 +69,9 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     args.reason.as_deref().map_or(Ok(()), reason)?;
     let (_, config) = node::read(&args.config)?;
     let origin = match args.from.is_dir() {
-        true => Origin::survivor(interlock_node::survivor(&config.data_dir, &args.from).await?, &args.from)?,
+        true => {
+            Origin::survivor(interlock_restore::survivor(&config.data_dir, &args.from).await?, &args.from)?
+        }
         false => Origin::backup(&args.from)?,
     };
     let running = origin.running_nodes(&config).await;

@@ -12,9 +12,9 @@ use interlock_core::State;
 use interlock_core::text::word;
 use interlock_disk::{DiskError, RealDisk};
 use interlock_node::{
-    Backup, BackupFile, EventCoverage, EventPages, FloorSource, NodeConfig, RestorePurpose, Restored, Roster,
-    Survivor,
+    Backup, BackupFile, EventCoverage, EventPages, NodeConfig, RestorePurpose, Roster, Survivor,
 };
+use interlock_restore::{FirstNode, FloorSource, Restored};
 use serde::Serialize;
 use std::path::Path;
 use std::sync::Arc;
@@ -143,7 +143,11 @@ impl Origin {
         reason: &str,
     ) -> Result<Restored, CliError> {
         old_cluster::require_no_test_restore(&config.data_dir)?;
-        let restored = interlock_node::restore(purpose, config, &self.state, &evidence.sources, reason)?;
+        let member = config
+            .restored_member()
+            .map_err(|error| CliError::caused(&codes::CONFIG_WRONG, "nothing was restored", error))?;
+        let node = FirstNode { data_dir: config.data_dir.clone(), member };
+        let restored = interlock_restore::restore(purpose, node, &self.state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
 
         match self.copy_events(&config.data_dir) {
@@ -179,7 +183,7 @@ impl Origin {
         })?;
         let config = NodeConfig { data_dir: scratch.path().join("node"), cluster_id: None, ..config.clone() };
         let restored = self.create(RestorePurpose::Test, &config, evidence, "rehearsal")?;
-        interlock_node::survivor(&config.data_dir, &config.data_dir).await?;
+        interlock_restore::survivor(&config.data_dir, &config.data_dir).await?;
         Ok(restored)
     }
 

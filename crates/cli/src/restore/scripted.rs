@@ -12,7 +12,8 @@ use interlock_core::{
     Action, ChainIdentity, Claim, ClusterId, Command, KeyRecord, LogPosition, Reason, SignerId, State,
     Verdict, Watermark,
 };
-use interlock_node::{FloorSource, NodeConfig, RestorePurpose, Roster};
+use interlock_node::{NodeConfig, RestorePurpose, Roster};
+use interlock_restore::FloorSource;
 use interlock_signer::comet_rpc::CometNode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -52,7 +53,7 @@ impl SavedState {
     }
 
     pub(crate) async fn survivor(copy: &Path, name: String) -> Result<Self, CliError> {
-        let survivor = interlock_node::survivor(copy, copy).await?;
+        let survivor = interlock_restore::survivor(copy, copy).await?;
         let Some(last) = survivor.last else {
             return Err(CliError::new(&codes::RECOVERY_FAILED, "it never joined its cluster"));
         };
@@ -186,7 +187,7 @@ pub(crate) async fn chain_positions(
 ) -> Result<BTreeMap<String, Claim>, CliError> {
     add_sources(state, keys, &mut flags, rpcs).await;
     let evidence = flags.gather(state, None).await?;
-    let outlook = interlock_node::outlook(state, &evidence.sources)?;
+    let outlook = interlock_restore::outlook(state, &evidence.sources)?;
 
     let mut positions = BTreeMap::new();
     for floor in &outlook.keys {

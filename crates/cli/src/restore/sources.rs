@@ -12,7 +12,7 @@ use interlock_core::{ChainIdentity, Digest, KeyName, State};
 use interlock_disk::RealDisk;
 use interlock_document::{self as document, read_text};
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network};
-use interlock_node::{ClaimOrigin, FloorSource, HEAD_MARGIN_HEIGHTS};
+use interlock_restore::{ClaimOrigin, FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_signer::{FoundWatermark, comet_rpc, read_watermarks};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@ use interlock_core::{
     ChainIdentity, Claim, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
 use interlock_messages::ethereum::Network;
-use interlock_node::{Doubt, FloorSource, KeyFloor, Outlook};
+use interlock_restore::{Doubt, FloorSource, KeyFloor, Outlook};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ pub(crate) struct Survey {
 
 impl Survey {
     pub(crate) fn of(before: &State, evidence: &Evidence) -> Result<Self, CliError> {
-        let Outlook { after, keys } = interlock_node::outlook(before, &evidence.sources)?;
+        let Outlook { after, keys } = interlock_restore::outlook(before, &evidence.sources)?;
         let row = |floor: &KeyFloor| {
             let row = KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from);
             Some(KeyRow {

@@ -8,7 +8,7 @@ use interlock_core::ethereum::ClaimedEpochs;
 use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{Action, ClusterId, Command, LogPosition, Policy, Protocol, PublicKey, Reason, Verdict};
-use interlock_node::ClaimOrigin;
+use interlock_restore::ClaimOrigin;
 
 pub(in crate::restore) const CLUSTER: ClusterId = ClusterId([1; 16]);
 

@@ -14,8 +14,8 @@ use interlock_core::tezos::TezosClaim;
 use interlock_core::{Claim, ClusterId, Digest, Position, Protocol, StateName};
 use interlock_document::{open, quoted_or_not};
 use interlock_history::ethereum::HistoryClaims;
-use interlock_node::ClaimOrigin;
 use interlock_proto::v1;
+use interlock_restore::ClaimOrigin;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

@@ -1,5 +1,5 @@
 //! R39 from rule version 7 on: what the report of a signer changes, and what a quarantine waits for. The property over
-//! whole sequences of restores is in `crates/node/src/restore`.
+//! whole sequences of restores is in `crates/restore`.
 
 use crate::build::{COMETBFT, GENERIC, Machine, add_key, holder, intent, key_id, reason, signer};
 use interlock_core::book::Findings;

@@ -207,6 +207,21 @@ impl Member {
 }
 
 impl NodeConfig {
+    /// Checks these settings for the first node of a restored cluster, and returns that node.
+    pub fn restored_member(&self) -> Result<FoundingMember, ConfigError> {
+        self.check()?;
+        if let Some(named) = &self.cluster_id {
+            return refuse(format!(
+                "the configuration has cluster_id {named}, but a restored cluster gets a new ID: remove cluster_id"
+            ));
+        }
+        let own = self.member.iter().find(|member| member.id == self.node_id).ok_or_else(|| {
+            let members = self.member.iter().map(|member| member.id).collect();
+            ConfigError::NotAMember { node_id: self.node_id, members }
+        })?;
+        own.founding()
+    }
+
     /// Checks all settings that can be checked without reading or writing other files.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.node_id == 0 || self.member.iter().any(|member| member.id == 0) {
@@ -408,5 +423,22 @@ mod tests {
             config.cluster_id = Some(wrong.to_owned());
             assert_refused(config.check(), &format!("cluster_id {wrong:?} is not"));
         }
+    }
+
+    #[test]
+    fn the_first_node_of_a_restore_is_a_member_and_names_no_cluster() {
+        let good = crate::test_nodes::config_in(std::path::Path::new(""));
+        assert_eq!(good.restored_member().unwrap().peer_address, "b:1");
+
+        let named = NodeConfig { cluster_id: Some(ClusterId([1; 16]).to_string()), ..good.clone() };
+        assert!(named.restored_member().unwrap_err().to_string().ends_with("remove cluster_id"));
+        let stranger = NodeConfig { node_id: 3, ..good.clone() };
+        assert!(matches!(stranger.restored_member(), Err(ConfigError::NotAMember { .. })));
+        let mut unreachable = good.clone();
+        unreachable.member[1].peer_address = "no port".to_owned();
+        assert!(matches!(unreachable.restored_member(), Err(ConfigError::MemberAddress { .. })));
+        let mut wrong = good;
+        wrong.storage.snapshot_every_entries = 0;
+        assert!(matches!(wrong.restored_member(), Err(ConfigError::NoSnapshots)));
     }
 }

@@ -91,7 +91,7 @@ fn make(
     Ok(())
 }
 
-pub(crate) fn random() -> Result<[u8; 16], FormatError> {
+fn random() -> Result<[u8; 16], FormatError> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| FormatError::Random(error.to_string()))?;
     Ok(bytes)

@@ -4,7 +4,6 @@ mod disk_probe;
 mod format;
 
 pub(crate) use disk_probe::DiskProbe;
-pub(crate) use format::random;
 pub use format::{
     FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules,
 };

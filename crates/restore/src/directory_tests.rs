@@ -2,7 +2,11 @@
 
 use super::tests::{OLD, cometbft, state};
 use super::*;
-use crate::test_nodes::config_in;
+
+fn node_in(dir: &Path) -> FirstNode {
+    let member = FoundingMember { id: 2, peer_address: "b:1".into(), client_address: "b:2".into() };
+    FirstNode { data_dir: dir.join("data"), member }
+}
 
 fn head() -> [FloorSource; 1] {
     [FloorSource::Head { chain_id: "a".into(), height: 500, is_typed: true }]
@@ -11,52 +15,36 @@ fn head() -> [FloorSource; 1] {
 #[test]
 fn a_restore_that_is_refused_creates_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let (good, old) = (config_in(dir.path()), state(&[cometbft("val", "a")]));
-    let refused = |config: &NodeConfig, sources: &[FloorSource]| {
-        let error = restore(RestorePurpose::Recovery, config, &old, sources, "lost").unwrap_err();
-        assert!(!config.data_dir.exists(), "{error}");
-        error
-    };
-    assert!(matches!(refused(&good, &[]), RestoreError::Floors(FloorError::Uncovered { .. })));
-    let named = NodeConfig { cluster_id: Some(OLD.to_string()), ..good.clone() };
-    assert!(matches!(refused(&named, &head()), RestoreError::ClusterNamed(_)));
-    let stranger = NodeConfig { node_id: 3, ..good.clone() };
-    assert!(matches!(refused(&stranger, &head()), RestoreError::Config(ConfigError::NotAMember { .. })));
-    let mut unreachable = good.clone();
-    unreachable.member[1].peer_address = "no port".to_owned();
-    assert!(matches!(
-        refused(&unreachable, &head()),
-        RestoreError::Config(ConfigError::MemberAddress { .. })
-    ));
-    let mut wrong = good;
-    wrong.storage.snapshot_every_entries = 0;
-    assert!(matches!(refused(&wrong, &head()), RestoreError::Config(ConfigError::NoSnapshots)));
+    let (node, old) = (node_in(dir.path()), state(&[cometbft("val", "a")]));
+    let error = restore(RestorePurpose::Recovery, node.clone(), &old, &[], "lost").unwrap_err();
+    assert!(matches!(error, RestoreError::Floors(FloorError::Uncovered { .. })));
+    assert!(!node.data_dir.exists());
 }
 
 #[tokio::test]
 async fn the_directory_has_the_raised_record_and_only_this_node() {
     let dir = tempfile::tempdir().unwrap();
-    let (config, add) = (config_in(dir.path()), cometbft("val", "a"));
+    let (node, add) = (node_in(dir.path()), cometbft("val", "a"));
     let old = state(std::slice::from_ref(&add));
-    let restored = restore(RestorePurpose::Recovery, &config, &old, &head(), "lost").unwrap();
+    let restored = restore(RestorePurpose::Recovery, node.clone(), &old, &head(), "lost").unwrap();
     assert_eq!((restored.before.cluster(), restored.after.cluster()), (OLD, restored.cluster));
-    restore(RestorePurpose::Recovery, &config, &old, &head(), "lost").unwrap_err();
+    restore(RestorePurpose::Recovery, node.clone(), &old, &head(), "lost").unwrap_err();
 
     let (next, copy) = (dir.path().join("next/"), dir.path().join("next.recovering"));
-    let read = survivor(&next, &config.data_dir).await.unwrap();
+    let read = survivor(&next, &node.data_dir).await.unwrap();
     assert!(!copy.exists() && !next.exists());
     assert_eq!(
         (read.state.cluster(), read.state.key(add.key).unwrap().reach_height()),
         (restored.cluster, 524)
     );
     let [member] = &read.identity.founding_members[..] else { panic!("{:?}", read.identity) };
-    let own = &config.member[1];
+    let own = &node.member;
     assert_eq!(
         (member.id, &member.peer_address, &member.client_address),
         (2, &own.peer_address, &own.client_address)
     );
     let again =
-        restore(RestorePurpose::Recovery, &NodeConfig { data_dir: next, ..config }, &old, &head(), "lost")
+        restore(RestorePurpose::Recovery, FirstNode { data_dir: next, ..node }, &old, &head(), "lost")
             .unwrap();
     assert_ne!(again.cluster, restored.cluster);
 }

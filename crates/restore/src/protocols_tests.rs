@@ -1,15 +1,18 @@
 //! Floors for each protocol, and for states with several keys and signers.
 
-use super::tests::{add, cometbft, state};
+use super::tests::{add, cometbft, holder, prevote, state};
 use super::*;
-use crate::placement::testing::{acquire, freeze, holder, raise_rules};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
 use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::{Kind, Position as TezosPosition, TezosClaim, TezosIntent};
-use interlock_core::{ChainIdentity, Claim, Digest, Epoch, Intent, KeyState, Protocol, StateName};
+use interlock_core::{ChainIdentity, Claim, Digest, Epoch, Holder, Intent, KeyState, Protocol, StateName};
 
 const NEW: ClusterId = ClusterId([2; 16]);
+
+fn acquire(holder: &Holder) -> Action {
+    Action::Acquire { holder: holder.clone(), expected_epoch: Epoch(0) }
+}
 
 fn floor(height: u64) -> Claim {
     Claim::Cometbft(CometbftClaim::floor(height))
@@ -61,7 +64,7 @@ fn head(chain: &str, height: u64) -> FloorSource {
 
 /// The state after alpha got these approvals.
 fn approved(add: &Command, intents: impl IntoIterator<Item = Intent>) -> State {
-    let alpha = holder("alpha", 1);
+    let alpha = holder();
     let approve = |intent| Action::Approve { holder: alpha.clone(), epoch: Epoch(1), intent };
     let actions = [add.action.clone(), acquire(&alpha)].into_iter().chain(intents.into_iter().map(approve));
     state(&actions.map(|action| Command { action, ..add.clone() }).collect::<Vec<_>>())
@@ -148,7 +151,7 @@ fn tezos_watermarks_are_old_if_they_are_behind_any_kind_of_message() {
 #[test]
 fn the_highest_watermark_counts_whichever_signer_has_it() {
     let add = cometbft("val", "a");
-    let state = approved(&add, [crate::placement::testing::intent(crate::placement::testing::position(200))]);
+    let state = approved(&add, [prevote(200, 1)]);
     for (alpha, beta) in [(120, 300), (300, 120)] {
         let given = [watermark(&add, "alpha", floor(alpha)), watermark(&add, "beta", floor(beta))];
         assert_eq!(result(&state, &add, &given), (true, 300));
@@ -244,7 +247,8 @@ fn a_source_that_does_not_fit_is_refused_also_behind_one_that_does() {
 #[test]
 fn a_frozen_or_quarantined_key_needs_a_source_and_gets_its_floor() {
     let add = cometbft("val", "a");
-    let frozen = state(&[add.clone(), Command { action: freeze(1), ..add.clone() }]);
+    let freeze = Action::Freeze { expected_version: 1, reason: Reason::parse("works").unwrap() };
+    let frozen = state(&[add.clone(), Command { action: freeze, ..add.clone() }]);
     let quarantined = restored_record(&frozen, ClusterId([3; 16]), &[head("a", 76)], "lost").unwrap();
     for state in [frozen, quarantined] {
         assert_eq!(result(&state, &add, &[]), (false, 100));
@@ -270,11 +274,13 @@ fn all_sources_of_a_key_raise_it_in_any_order() {
 /// The holder may have signed its whole window.
 #[test]
 fn a_position_inside_a_reserved_window_says_nothing_new() {
-    let (mut add, alpha) = (cometbft("val", "a"), holder("alpha", 1));
+    let (mut add, alpha) = (cometbft("val", "a"), holder());
     let Action::AddKey(key) = &mut add.action else { panic!("{add:?}") };
     key.policy.window_heights = 8;
     let reserve = Action::Reserve { holder: alpha.clone(), epoch: Epoch(1), height: 101, up_to_height: 108 };
-    let mut commands = raise_rules(2);
+    let raise = Action::RaiseRules { expected_rules: 1, rules: 2 };
+    let mut commands =
+        vec![Command { cluster: add.cluster, key: KeyId::of_cluster(add.cluster), action: raise }];
     commands.extend(
         [add.action.clone(), acquire(&alpha), reserve].map(|action| Command { action, ..add.clone() }),
     );

@@ -43,19 +43,22 @@ pub(super) fn state(commands: &[Command]) -> State {
     state
 }
 
-fn holder() -> Holder {
+pub(super) fn holder() -> Holder {
     Holder { signer: "alpha".parse().unwrap(), incarnation: Incarnation([9; 16]) }
 }
 
-fn approve(height: u64, payload: u8) -> Action {
-    let intent = CometbftIntent {
+pub(super) fn prevote(height: u64, payload: u8) -> Intent {
+    Intent::Cometbft(CometbftIntent {
         position: CometbftPosition { height, round: 0, step: Step::Prevote },
         block: Some(Digest([payload; 32])),
         payload: Digest([payload; 32]),
         timestamp: Timestamp { seconds: 1, nanos: 0 },
         node: "node".parse().unwrap(),
-    };
-    Action::Approve { holder: holder(), epoch: Epoch(1), intent: Intent::Cometbft(intent) }
+    })
+}
+
+fn approve(height: u64, payload: u8) -> Action {
+    Action::Approve { holder: holder(), epoch: Epoch(1), intent: prevote(height, payload) }
 }
 
 /// The disaster that a restore must handle: the backup has height 101, and the key signed 106 afterwards.

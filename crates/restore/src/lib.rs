@@ -14,8 +14,6 @@ mod sources;
 pub use floors::{FloorError, KeyFloor};
 pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 
-use crate::config::{ConfigError, NodeConfig};
-use crate::data::random;
 use interlock_core::text::TextError;
 use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
 use interlock_disk::RealDisk;
@@ -24,6 +22,13 @@ use interlock_store::{
 };
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+/// The first guard node of a restored cluster. The others join it.
+#[derive(Debug, Clone)]
+pub struct FirstNode {
+    pub data_dir: PathBuf,
+    pub member: FoundingMember,
+}
 
 /// The first state of a restored cluster, and where it comes from.
 #[derive(Debug)]
@@ -48,10 +53,6 @@ pub struct Outlook {
 /// Why no cluster was restored. Nothing was created or changed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    #[error("the configuration has cluster_id {0}, but a restored cluster gets a new ID: remove cluster_id")]
-    ClusterNamed(String),
     /// No source shows what a key signed after the record was saved, or a source does not fit the record.
     #[error(transparent)]
     Floors(#[from] FloorError),
@@ -80,21 +81,16 @@ pub enum RestoreError {
 /// Creates the data directory of the first node of a new cluster that continues this record.
 pub fn restore(
     purpose: RestorePurpose,
-    config: &NodeConfig,
+    node: FirstNode,
     record: &State,
     sources: &[FloorSource],
     reason: &str,
 ) -> Result<Restored, RestoreError> {
-    config.check()?;
-    if let Some(named) = &config.cluster_id {
-        return Err(RestoreError::ClusterNamed(named.clone()));
-    }
-    let me = this_member(config)?;
-    let cluster = ClusterId(random().map_err(|error| RestoreError::Random(error.to_string()))?);
-    let incarnation = u128::from_be_bytes(random().map_err(|error| RestoreError::Random(error.to_string()))?);
+    let cluster = ClusterId(random()?);
+    let incarnation = u128::from_be_bytes(random()?);
     let after = restored_record(record, cluster, sources, reason)?;
     let options = WalOptions::default();
-    interlock_store::restore(purpose, &RealDisk, &config.data_dir, me, incarnation, &after, &options)?;
+    interlock_store::restore(purpose, &RealDisk, &node.data_dir, node.member, incarnation, &after, &options)?;
     Ok(Restored { cluster, before: record.clone(), after, purpose })
 }
 
@@ -144,12 +140,10 @@ pub async fn survivor(data_dir: &Path, from: &Path) -> Result<Survivor, RestoreE
     read.map_err(|source| RestoreError::Survivor { path: from.to_owned(), source: Box::new(source) })
 }
 
-fn this_member(config: &NodeConfig) -> Result<FoundingMember, ConfigError> {
-    let me = config.member.iter().find(|member| member.id == config.node_id).ok_or_else(|| {
-        let members = config.member.iter().map(|member| member.id).collect();
-        ConfigError::NotAMember { node_id: config.node_id, members }
-    })?;
-    me.founding()
+fn random() -> Result<[u8; 16], RestoreError> {
+    let mut bytes = [0; 16];
+    getrandom::fill(&mut bytes).map_err(|error| RestoreError::Random(error.to_string()))?;
+    Ok(bytes)
 }
 
 /// Creates the record of the new cluster. Every key is quarantined, and the approval rules themselves apply each claim.
@@ -204,5 +198,4 @@ mod sequence_tests;
 #[cfg(test)]
 mod signatures_tests;
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;
