@@ -1,10 +1,9 @@
 //! A running node: its alarms and counters, how it stops, and why it stopped.
 
-use crate::alarms::Alarms;
+use crate::alarms::health::Monitor;
 use crate::consensus::divergence::Finding;
 use crate::consensus::leadership::Leadership;
 use crate::consensus::raft::{PeerNetwork, Roles};
-use crate::placement::Findings;
 use interlock_store::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
@@ -39,8 +38,7 @@ pub enum StopError {
 }
 
 pub struct RunningNode {
-    pub(crate) alarms: Arc<Alarms>,
-    pub(crate) findings: Arc<Findings>,
+    pub(crate) health: Arc<Monitor>,
     pub(crate) raft: Raft,
     pub(crate) roles: Roles,
     pub(crate) leadership: Leadership,
@@ -99,7 +97,7 @@ impl RunningNode {
 
     /// The present alarms, one line each. Only the leader has any.
     pub fn alarms(&self) -> Vec<String> {
-        let (alarms, untold) = self.alarms.list();
+        let (alarms, untold) = self.health.alarms.list();
         let lines = alarms
             .into_iter()
             .map(|(_, _, alarm)| format!("{}: {}", alarm.key_name().unwrap_or_default(), alarm.text));
@@ -108,7 +106,13 @@ impl RunningNode {
 
     /// Number of automatic failovers since this node started, by cause.
     pub fn failovers(&self) -> BTreeMap<String, u64> {
-        self.findings.counts.all().into_iter().map(|(cause, count)| (cause.to_string(), count)).collect()
+        self.health
+            .findings
+            .counts
+            .all()
+            .into_iter()
+            .map(|(cause, count)| (cause.to_string(), count))
+            .collect()
     }
 
     /// Call this before a planned stop, so that no vote waits for an election timeout.

@@ -184,21 +184,8 @@ pub async fn start_on(
     found_cluster(&raft, founders).await?;
     start_raft_tasks(&mut tasks, &shared, network.clone(), log, config.storage);
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
-    let (alarms, findings) = (Arc::clone(&shared.health.alarms), Arc::clone(&shared.findings));
-    let (diverged, (peers, clients)) = (outlook.finding, at);
-    Ok(RunningNode {
-        alarms,
-        findings,
-        raft,
-        roles,
-        leadership,
-        network,
-        tasks,
-        stop,
-        diverged,
-        peers,
-        clients,
-    })
+    let (health, diverged, (peers, clients)) = (Arc::clone(&shared.health), outlook.finding, at);
+    Ok(RunningNode { health, raft, roles, leadership, network, tasks, stop, diverged, peers, clients })
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,

@@ -1,6 +1,7 @@
 //! The part of a guard node in the event trail ([`interlock_core::events`]).
 //!
-//! `alarms::recorder` puts into the log what only the leader knows. `keeper` makes this node have each page that it must keep.
+//! `alarms::recorder` puts into the log what only the leader knows.
+//! `keeper` makes this node have each page that it must keep.
 
 mod keeper;
 mod read;
