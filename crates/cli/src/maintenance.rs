@@ -63,7 +63,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     require_none_refused(refused, moved + refused)
 }
 
-/// The maintenance goes on without its announcement: older guard nodes and rules refuse it.
+/// If the announcement is refused, as when there are too many, the maintenance goes on without it.
 async fn announce(client: &OperatorClient, signer: &str, is_over: bool) {
     use v1::announce_request::{Change, Subject};
     let request = v1::AnnounceRequest {

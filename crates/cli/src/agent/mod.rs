@@ -147,7 +147,7 @@ fn render(view: &TimelineView) -> String {
 
 /// Stops the validator's unit, unless the agent ended in order. The record of the agent decides.
 ///
-/// An older agent, or one without a directory from systemd, leaves no record. Then `EXIT_CODE` and `EXIT_STATUS` of
+/// An agent without a directory from systemd leaves no record. Then `EXIT_CODE` and `EXIT_STATUS` of
 /// systemd decide, and the section `[unit]` of the configuration names the unit.
 fn fence(named: Option<&Path>) -> Result<(), CliError> {
     let [code, status] = ["EXIT_CODE", "EXIT_STATUS"].map(|name| std::env::var(name).unwrap_or_default());

@@ -182,31 +182,25 @@ async fn update(
     found: &v1::Key,
     reason: &str,
 ) -> Result<(), OperatorError> {
-    let mut signers = v1::SetSignersRequest {
-        key_id: found.key_id.clone(),
-        expected_version: found.version,
-        signers: wanted.section.signers.clone(),
-        reason: reason.to_owned(),
-    };
-    let mut policy = v1::SetPolicyRequest {
-        key_id: found.key_id.clone(),
-        expected_version: found.version,
-        policy: Some(policy_to_wire(wanted.policy)),
-        reason: reason.to_owned(),
-        unshare: !wanted.policy.shared,
-    };
-    // A new signer may be too old for a shared key, so the key stops being shared first.
-    let is_policy_first = found.shared && !wanted.policy.shared;
     let mut version = found.version;
-    if is_policy_first {
-        version = client.set_policy(policy.clone()).await?.version;
-    }
-    if signers.signers != found.signers {
-        signers.expected_version = version;
+    if wanted.section.signers != found.signers {
+        let signers = v1::SetSignersRequest {
+            key_id: found.key_id.clone(),
+            expected_version: version,
+            signers: wanted.section.signers.clone(),
+            reason: reason.to_owned(),
+        };
         version = client.set_signers(signers).await?.version;
     }
-    if !is_policy_first && wanted.policy != plan::policy_of(found) {
-        policy.expected_version = version;
+
+    if wanted.policy != plan::policy_of(found) {
+        let policy = v1::SetPolicyRequest {
+            key_id: found.key_id.clone(),
+            expected_version: version,
+            policy: Some(policy_to_wire(wanted.policy)),
+            reason: reason.to_owned(),
+            unshare: !wanted.policy.shared,
+        };
         version = client.set_policy(policy).await?.version;
     }
 

@@ -90,8 +90,7 @@ async fn records(
 
 async fn events(source: &mut Source, last: Link, sink: &mut Sink<'_>) -> Result<Vec<String>, CliError> {
     let trail = Trail::open(source).await?;
-    let trail = trail
-        .ok_or_else(|| unreadable("no guard node answers with an event trail, which needs rule version 8"))?;
+    let trail = trail.ok_or_else(|| unreadable("no guard node answers with an event trail"))?;
     let (outline, mut holes) = (&trail.view.outline, Holes::default());
     if last.number > outline.open.end.number {
         return Err(sink.error(OTHER_TRAIL));

@@ -81,18 +81,6 @@ fn after_commit(error: CliError) -> CliError {
     CliError::new(&codes::CHANGE_UNFINISHED, problem)
 }
 
-/// Says what the leader could not check before a step.
-fn unchecked_warning(check: Option<&v1::LinkCheck>) -> Option<String> {
-    let Some(check) = check else {
-        let warning = "not checked: the leader runs an older release, which tries no addresses or links";
-        return Some(warning.to_owned());
-    };
-    let ids: Vec<String> = check.unchecked_node_ids.iter().map(ToString::to_string).collect();
-    let ids = ids.join(", ");
-    (!ids.is_empty())
-        .then(|| format!("not checked: whether voters {ids} reach the others; they run an older release"))
-}
-
 /// Takes all steps, or only the next one with `--one-step`. After an interruption, the same command continues.
 async fn steps(
     client: &OperatorClient,
@@ -103,18 +91,12 @@ async fn steps(
 ) -> Result<&'static str, CliError> {
     let deadline = Instant::now() + Duration::from_secs(args.timeout);
     let mut last_noted: Option<Instant> = None;
-    let mut has_warned = false;
     loop {
         let response = client.change_members(goal).await?;
         let stage = response.stage();
         let (name, text) = stage_words(stage);
         if !matches!(stage, v1::ChangeStage::Done | v1::ChangeStage::CatchingUp) {
             *has_committed = true;
-            let warning = unchecked_warning(response.link_check.as_ref());
-            if let Some(text) = warning.filter(|_| !has_warned) {
-                output::note(&text);
-                has_warned = true;
-            }
         }
         if stage == v1::ChangeStage::Done || args.one_step {
             return Ok(name);
@@ -268,14 +250,6 @@ mod tests {
             let text = format!("{error}: {}", error.hint());
             assert!(text.contains("cause") && !text.contains("nothing"), "{text}");
         }
-    }
-
-    #[test]
-    fn a_check_that_did_not_happen_is_reported() {
-        let check = |unchecked_node_ids| unchecked_warning(Some(&v1::LinkCheck { unchecked_node_ids }));
-        assert_eq!(check(vec![]), None);
-        assert!(check(vec![2, 3]).unwrap().contains("voters 2, 3"));
-        assert!(unchecked_warning(None).unwrap().contains("the leader runs an older release"));
     }
 
     #[test]

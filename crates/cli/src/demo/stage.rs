@@ -50,7 +50,7 @@ impl<S: Status> Stage<S> {
         self.screen.say(text);
     }
 
-    /// Formats and starts all guard nodes, with the newest rule version. Returns their leader.
+    /// Formats and starts all guard nodes. Returns their leader.
     pub(super) async fn start_nodes(&mut self) -> Result<u64, DemoError> {
         let cluster_id = self.run("node format --config node-1.toml").await?;
         for id in 2..=NODE_COUNT {
@@ -59,8 +59,6 @@ impl<S: Status> Stage<S> {
         for id in 1..=NODE_COUNT {
             self.start("node", &id.to_string())?;
         }
-        self.wait_for_leader(None).await?;
-        self.run("cluster raise-rules --config operator.toml --newest --wait 60").await?;
 
         let leader = self.wait_for_leader(None).await?;
         self.say(&format!("started three guard nodes; node {leader} is the leader"));

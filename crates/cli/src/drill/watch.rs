@@ -96,7 +96,7 @@ pub(crate) async fn until_active(
         let problem = match key.placement.and_then(|placement| placement.validator_active) {
             Some(true) => return Ok(millis(granted_at.elapsed())),
             Some(false) => "its validator was not active within --wait: see the log of its agent",
-            None => "its agent did not report: it is unreachable, or too old (upgrade it)",
+            None => "its agent did not report: it is unreachable",
         };
         if granted_at.elapsed() >= patience {
             return Err(problem.to_owned());

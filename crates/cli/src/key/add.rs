@@ -95,7 +95,9 @@ async fn add_key(args: &KeyAddArgs, checks_signers: bool) -> Result<(), CliError
         if matches!(KeyState::from(&key), KeyState::Quarantined { .. }) {
             output::note(&quarantine_advice(&args.name, args.old_cluster));
         }
-        policy_advice(args, &key).for_each(|advice| output::note(&advice));
+        if let Some(advice) = jump_advice(args, &key) {
+            output::note(&advice);
+        }
         if primary.is_some() && key.primary.is_none() {
             let request = v1::SetPrimaryRequest {
                 key_id: key.key_id,
@@ -138,29 +140,19 @@ fn with_keys_file(args: KeyAddArgs) -> Result<(KeyAddArgs, Option<String>), CliE
     Ok((args, section.primary))
 }
 
-/// What may keep a new key from signing its first messages.
-fn policy_advice(args: &KeyAddArgs, key: &v1::Key) -> impl Iterator<Item = String> {
+/// The remedy for a new key whose first message the guard cluster may refuse.
+fn jump_advice(args: &KeyAddArgs, key: &v1::Key) -> Option<String> {
     let name = word(&args.name);
-    let is_tezos = args.protocol == ProtocolName::Tezos;
     // An identity lease has no heights, and --comet-rpc has compared them already.
-    let is_limited = !(is_tezos && key.shared) && key.lease_ttl_ms.is_none() && args.comet_rpc.is_none();
-    let jump = (is_limited && args.claim.never_signed && key.reach_height == 0).then(|| {
+    let is_limited =
+        args.protocol != ProtocolName::Tezos && key.lease_ttl_ms.is_none() && args.comet_rpc.is_none();
+    (is_limited && args.claim.never_signed && key.reach_height == 0).then(|| {
         format!(
-            "{}if the chain is above height {} at the first message of {name}, that message is refused: on a running chain, give its \
+            "if the chain is above height {} at the first message of {name}, that message is refused: on a running chain, give its \
                 present position to `interlock key import {name} --confirm-jump`",
-            if is_tezos { "before rule version 7, " } else { "" },
             key.max_jump_heights
         )
-    });
-    // An older guard node ignores --shared.
-    let should_share = args.policy.shared.map_or(is_tezos && key.window_heights == 0, |it| it == OnOff::On);
-    let lease = (should_share && !key.shared).then(|| {
-        format!(
-            "{name} has a lease, so a load balancer can lose its messages: when its signers have release 0.2.0 or later, and \
-                with rule version 7, run `interlock key policy {name} --shared on --reason TEXT`"
-        )
-    });
-    jump.into_iter().chain(lease)
+    })
 }
 
 /// What an operator must do with a key that was added after a restore (R39).

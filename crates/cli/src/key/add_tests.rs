@@ -110,17 +110,14 @@ fn only_a_key_without_a_history_is_said_to_have_never_signed() {
 /// Bug: a key that never signed was added without a word, and then refused its first message on a running chain.
 #[test]
 fn a_key_that_may_refuse_its_first_messages_is_added_with_the_remedy() {
-    for (options, shared, expected) in [
-        ("--never-signed", false, &["--confirm-jump"][..]),
-        ("--protocol generic --never-signed", true, &["--confirm-jump"]),
-        ("--protocol tezos --never-signed", false, &["--confirm-jump", "--shared on"]),
-        ("--protocol tezos --at-level 7", false, &["--shared on"]),
-        ("--protocol tezos --never-signed", true, &[]),
-        ("--at-height 7", false, &[]),
+    for (options, is_advised) in [
+        ("--never-signed", true),
+        ("--protocol generic --never-signed", true),
+        ("--protocol tezos --never-signed", false),
+        ("--at-height 7", false),
     ] {
         let args = parsed(&format!("--chain-id c --public-key 01 {options}"));
-        let advice: Vec<String> = policy_advice(&args, &v1::Key { shared, ..v1::Key::default() }).collect();
-        assert_eq!(advice.len(), expected.len(), "{options}: {advice:?}");
-        assert!(advice.iter().zip(expected).all(|(text, remedy)| text.contains(remedy)), "{advice:?}");
+        let advice = jump_advice(&args, &v1::Key::default()).unwrap_or_default();
+        assert_eq!(advice.contains("--confirm-jump"), is_advised, "{options}: {advice}");
     }
 }

@@ -4,7 +4,6 @@ use crate::audit::newest_event;
 use crate::error::{CliError, codes};
 use crate::output;
 use interlock_client::{KeyState, OperatorClient};
-use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::events::{Act, Event, Fact};
 use interlock_core::{Action, Verdict};
 use interlock_proto::{EXPORT_OF_KEY, v1};
@@ -23,7 +22,7 @@ pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: b
 
     // The export of a whole network names no key. But each export needs a freeze.
     let may_have_moved = is_ethereum && KeyState::from(key).stays_stopped();
-    if is_intended || may_have_moved || lacks_event_trail(client).await {
+    if is_intended || may_have_moved {
         output::note(&format!("warning: {consequence}"));
         return Ok(());
     }
@@ -40,13 +39,6 @@ pub(crate) async fn was_exported(client: &OperatorClient, key: &v1::Key) -> Resu
 
 pub(crate) fn standing(key: &v1::Key) -> Option<&str> {
     key.condition.as_ref()?.activity.as_ref()?.chain.as_ref()?.standing.as_deref()
-}
-
-/// Such a cluster records no export, and keys that have moved must still retire. No answer counts as a trail.
-async fn lacks_event_trail(client: &OperatorClient) -> bool {
-    let answers = client.node_status().await.into_iter().filter_map(|report| report.status.ok());
-    let newest = answers.map(|status| status.rule_version.unwrap_or(0)).max();
-    newest.is_some_and(|rules| rules < RULES_WITH_EVENTS)
 }
 
 /// True for an export of the signing history. False if the key may have signed until this event: earlier exports are

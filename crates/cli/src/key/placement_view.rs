@@ -8,7 +8,7 @@ pub(super) struct PlacementView {
     pub(super) primary: Option<String>,
     /// An operator has moved the lease away from the primary.
     primary_suspended: bool,
-    /// Why the lease stays, or when it moves. Null: the key is shared, the node is older, or this is a list of keys.
+    /// Why the lease stays, or when it moves. Null: the key is shared, or this is a list of keys.
     plan: Option<String>,
     /// The ready standbys, the best one first, and then the others. Null: as for `plan`.
     ranking: Option<Vec<StandbyView>>,

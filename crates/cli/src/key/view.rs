@@ -328,11 +328,6 @@ impl KeyView {
         self.troubles.iter().flatten().any(|trouble| trouble.severity == CRITICAL && stops(&trouble.kind))
     }
 
-    /// Whether the node reports a problem of this kind.
-    pub(crate) fn has_trouble(&self, kind: &str) -> bool {
-        self.troubles.iter().flatten().any(|trouble| trouble.kind == kind)
-    }
-
     /// The state, with a warning if an active key cannot sign, as without a holder. The committed state lacks this.
     pub(crate) fn state_short(&self) -> String {
         let outage = if self.is_active() && self.cannot_sign() { ", CANNOT SIGN" } else { "" };
@@ -342,7 +337,7 @@ impl KeyView {
     /// The problems of the key, without its state, which has its own column.
     pub(crate) fn troubles_text(&self) -> String {
         match self.troubles.as_deref() {
-            None => "unknown: the node runs an older release".to_owned(),
+            None => "unknown".to_owned(),
             Some(troubles) => {
                 let texts: Vec<&str> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
                 if texts.is_empty() { "none".to_owned() } else { texts.join("; ") }

@@ -119,7 +119,7 @@ fn a_watermark_in_the_future_is_critical_whatever_the_node_reports() {
             ..wire()
         };
         let view = KeyView::read(&key).unwrap();
-        assert!(view.cannot_sign() && view.has_trouble("future_watermark"), "{view:?}");
+        assert!(view.cannot_sign() && view.troubles_text().contains("future"), "{view:?}");
         assert_eq!(view.troubles.unwrap().len(), count);
     }
 }
@@ -137,7 +137,7 @@ fn only_a_critical_problem_of_an_active_key_is_an_outage() {
         assert_eq!(view(state, severity).state_short(), state);
     }
     let warned = view("active", "warning");
-    assert!(warned.has_trouble("one") && warned.has_trouble("two") && !warned.has_trouble("three"));
+    assert_eq!(warned.troubles_text(), "t; t");
     assert!(!view("quarantined", "warning").is_active() && !view("newer", "warning").is_active());
     assert!(KeyView::read(&wire()).unwrap().troubles_text().starts_with("unknown"));
 }

@@ -46,8 +46,6 @@ pub(super) enum TaskError {
     OtherMachine { host: String, signer: String },
     #[error("the signer on {host} does not run: start it first")]
     SignerDown { host: String },
-    #[error("{host} has an older release of Interlock: upgrade it, and restart its signer")]
-    OlderRelease { host: String },
     #[error("{host} is empty, but signer {signer} answers from another machine: stop it, or correct `host`")]
     NameInUse { host: String, signer: String },
     #[error(

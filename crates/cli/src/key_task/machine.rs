@@ -17,8 +17,6 @@ pub(super) const CONFIG: &str = "signer.toml";
 #[derive(Debug)]
 pub(super) struct Facts {
     pub(super) has_package: bool,
-    /// Older releases lack `key-probe` and `[[key.cosigner]]`.
-    pub(super) has_probe: bool,
     pub(super) runs: bool,
     is_enabled: bool,
     /// By their paths in `/etc/interlock`.
@@ -30,13 +28,7 @@ impl Facts {
         let mut parts = printed.split('\0').map(str::to_owned);
         let mut files: BTreeMap<_, _> = std::iter::from_fn(|| parts.next().zip(parts.next())).collect();
         let mut has = |name: &str| files.remove(name).is_some();
-        Self {
-            has_package: has("package"),
-            has_probe: has("probe"),
-            runs: has("active"),
-            is_enabled: has("enabled"),
-            files,
-        }
+        Self { has_package: has("package"), runs: has("active"), is_enabled: has("enabled"), files }
     }
 }
 
@@ -127,9 +119,6 @@ impl Machine {
         if self.facts.is_enabled && !self.facts.runs {
             return Err(TaskError::SignerDown { host });
         }
-        if !self.can_probe() && !self.section.cosigners.is_empty() {
-            return Err(TaskError::OlderRelease { host });
-        }
         self.check_chain_file()?;
 
         let mut taken = Taken::default();
@@ -199,11 +188,6 @@ impl Machine {
         let secret = self.secret()?;
         let mut used = self.other_keys().flat_map(|(_, other)| files_of(&other));
         if used.any(|file| Path::new(&file) == Path::new(&secret)) { None } else { Some(secret) }
-    }
-
-    /// A host without the package gets the one of the operator.
-    pub(super) fn can_probe(&self) -> bool {
-        self.facts.has_probe || !self.facts.has_package
     }
 
     pub(super) fn chain_path(&self) -> String {

@@ -205,9 +205,6 @@ impl<'a> Switch<'a> {
                     ));
                 }
             };
-            if !machine.can_probe() {
-                return Err(TaskError::OlderRelease { host: machine.host.clone() });
-            }
 
             let own = validator.filter(|place| place.host == machine.host);
             let node =

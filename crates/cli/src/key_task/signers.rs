@@ -83,10 +83,6 @@ pub(super) async fn prepare(
     each(deliveries, async |delivery| install(task, delivery, authority).await).await?;
 
     each(deliveries, async |Delivery { machine, .. }| {
-        if !machine.can_probe() {
-            output::note(&format!("{} has an older release: its connections are not checked", machine.host));
-            return Ok(());
-        }
         task.shell.call("probe_signer", &machine.host, &[]).await.map(drop)
     })
     .await?;

@@ -70,12 +70,11 @@ fn a_key_must_fit_to_what_its_machine_has() {
     let empty = machine(0, &[]).unwrap();
     let config = empty.new_config.unwrap();
     let other = empty.chain_file.unwrap().replace("\"osmo\"", "\"juno\"");
-    let installed = [("signer.toml", &*config), ("package", ""), ("signer-a.pem", ""), ("probe", "")];
+    let installed = [("signer.toml", &*config), ("package", ""), ("signer-a.pem", "")];
     let with = |name, text: &str| machine(0, &[&installed[..], &[(name, text)]].concat());
 
     for (found, cause) in [
         (machine(0, &installed[..2]), "not the machine of signer a"),
-        (machine(0, &installed[..3]), "older release"),
         (with("enabled", ""), "does not run"),
         (with("signer.toml", &config.replace("chains", "other")), "add chain_dir"),
         (with("chains/osmo.toml", "# mine"), "did not write it"),

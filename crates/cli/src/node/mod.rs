@@ -50,9 +50,9 @@ pub(crate) struct NodeFormatArgs {
     /// For a node that joins a running cluster; needs the cluster ID
     #[arg(long)]
     pub(crate) join: bool,
-    /// Begin the new cluster with the newest rule version, which allows all features; give it for each founding node
-    #[arg(long, conflicts_with = "join")]
-    pub(crate) newest_rules: bool,
+    /// Has no effect: a new cluster always begins with the newest rule version
+    #[arg(long = "newest-rules", conflicts_with = "join")]
+    _newest_rules: bool,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }
@@ -110,9 +110,7 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
         (cluster, Some("start it, then add it with `interlock cluster add` or `replace`"))
     } else {
         let next = "format the other members with --cluster-id and the ID below";
-        let format =
-            if args.newest_rules { interlock_node::format_with_newest_rules } else { interlock_node::format };
-        (format(&config, known)?, known.is_none().then_some(next))
+        (interlock_node::format_with_newest_rules(&config, known)?, known.is_none().then_some(next))
     };
     let data_dir = config.data_dir.display().to_string();
     output::note(&format!("formatted node {} in {data_dir}", config.node_id));

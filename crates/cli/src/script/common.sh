@@ -92,7 +92,7 @@ put_certificate() {
         on "$2" "mv $etc/$3.key.part $etc/$3.key && mv $etc/$3.pem.part $etc/$3.pem"
 }
 
-# announce OPTION...: an older rule version refuses it, which stops no task.
+# announce OPTION...: a cluster without a quorum refuses it, which stops no task.
 announce() { interlock announce "$@" >/dev/null 2>&1 || echo "note: this work is not announced, so it may page" >&2; }
 
 # put FILE HOST PATH: the service gets the whole file, or keeps the old one.

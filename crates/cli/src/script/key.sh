@@ -8,7 +8,6 @@ chain_file=$etc/chains/$name.toml
 # look HOST SIGNER: prints names and values.
 look() {
     on "$1" "test -e $etc && command -v interlock >/dev/null || exit 0; cd $etc || exit; printf 'package\0\0'
-        ! interlock key-probe --help >/dev/null 2>&1 || printf 'probe\0\0'
         for state in active enabled; do ! systemctl is-\$state --quiet interlock-signer || printf '%s\0\0' \$state; done
         for f in ca.pem signer-$2.pem signer.toml chains/*.toml; do
             [ ! -f \"\$f\" ] || { printf '%s\0' \"\$f\" && cat \"\$f\" && printf '\0'; } || exit; done"

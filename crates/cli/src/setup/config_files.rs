@@ -6,7 +6,6 @@ use crate::setup::args::{GuardArg, KeyArg, SetupArgs, SignerArg};
 use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
-use interlock_core::book::RULES_NEWEST;
 pub(super) use interlock_signer::COSIGNER_PORT;
 use std::net::Ipv4Addr;
 
@@ -27,7 +26,6 @@ pub(super) fn node(own: &GuardArg, guards: &[GuardArg], cluster: ClusterId, args
         "node_id = {id}\ncluster_id = \"{cluster}\"\ndata_dir = \"{}/node\"\n",
         args.data_dir.display()
     );
-    text += &format!("raise_rules_to = {RULES_NEWEST}    # a new cluster allows all features\n");
     text += &region(own.region.as_deref());
     text += &tls(&format!("node-{id}"));
     let any = any_address(&own.host);

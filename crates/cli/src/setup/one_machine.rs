@@ -79,9 +79,6 @@ impl Plan {
     pub(super) fn new(now: &Present<'_>) -> Result<Self, String> {
         let mut plan = Self::empty();
         let (args, runs) = (now.args, now.cluster.is_some());
-        if runs && now.members.is_empty() {
-            return Err("the leader runs an older release, which names no members: upgrade it".into());
-        }
         let staying = now.members.iter().filter(|old| runs && !now.is_lost(&old.id));
         let mut guards: Vec<_> = staying.map(|it| guard_section(it.id, &it.client_address)).collect();
         plan.set("guards", guards.iter().map(|it| host_of(text(it, "address"))));

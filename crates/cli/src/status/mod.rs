@@ -58,7 +58,7 @@ struct StatusView {
     idle_keys: Option<u64>,
     /// Null: no signer is configured on this machine.
     signer: Option<SignerView>,
-    /// The guard nodes and signers that answer, by their release. Older releases are `unknown`.
+    /// The guard nodes and signers that answer, by their release.
     versions: BTreeMap<String, Vec<String>>,
     rule_version: Option<u32>,
     /// How far back the trails of the best node reach, in ms since 1970. Null: unknown.
@@ -112,11 +112,6 @@ pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     let detail =
         if matches!(args.output, OutputFormat::Json) { status::Detail::Keys } else { status::Detail::Few };
     let cluster = status::ask(&operator::connect(&args.operator)?, WAIT, detail).await?;
-    if cluster.keys.is_some() && cluster.idle_keys.is_none() {
-        output::note(
-            "signatures and refusals are not judged: the leader runs an older release, or does not answer",
-        );
-    }
     let view = StatusView::of(&cluster, signer);
     output::show(args.output, &view, render)?;
     cluster.confirm()?;
@@ -163,7 +158,7 @@ impl StatusView {
                 .iter()
                 .map(|node| NodeView { node_id: node.id, reachable: node.reachable })
                 .collect(),
-            keys: keys.map(|keys| keys.iter().map(|key| KeyView::of(key, cluster)).collect()),
+            keys: keys.map(|keys| keys.iter().map(KeyView::of).collect()),
             more_keys: cluster.more_keys,
             failures_survivable: cluster.failures_survivable,
             idle_keys: cluster.idle_keys,
@@ -194,18 +189,14 @@ fn versions(cluster: &ClusterView) -> BTreeMap<String, Vec<String>> {
 }
 
 impl KeyView {
-    fn of(KeyStatus { key, standbys }: &KeyStatus, cluster: &ClusterView) -> Self {
-        // An older leader reports signatures only with each signer.
-        let holder = cluster.signers.iter().find(|signer| Some(&signer.signer) == key.holder.as_ref());
-        let of_older = holder.filter(|_| key.activity.is_none()).map(|signer| &signer.keys);
-        let signed = of_older.and_then(|keys| keys.iter().find(|served| served.key_id == key.key_id)?.signed);
+    fn of(KeyStatus { key, standbys }: &KeyStatus) -> Self {
         Self {
             key_name: key.name.clone(),
             key_id: key.key_id.clone(),
             state: key.state.clone(),
             holder_signer: key.holder.clone(),
             standbys: standbys.clone(),
-            last_signature: signed.map_or_else(|| key.signed_text(), |position| key.reported_text(position)),
+            last_signature: key.signed_text(),
             activity: key.activity.clone(),
             cells: [key.state_short(), key.holder_cell()],
         }

@@ -7,17 +7,9 @@ use interlock_proto::v1;
 const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
 
 fn node(node_id: u64) -> NodeReport {
-    let position = v1::CometbftPosition { height: 7, round: 0, step: v1::Step::Precommit as i32 };
     let signer = |name: &str| v1::SignerStatus {
         signer: name.into(),
-        keys: vec![v1::KeyHealth {
-            key_id: vec![1; 32],
-            fit: true,
-            node_connected: true,
-            signed: (name == "alpha").then_some(position),
-            ..v1::KeyHealth::default()
-        }],
-        version: Some("0.2.0".into()),
+        version: Some("0.4.0".into()),
         ..v1::SignerStatus::default()
     };
     let member = |node_id| v1::MemberStatus { node_id, voter: true, ..Default::default() };
@@ -28,9 +20,10 @@ fn node(node_id: u64) -> NodeReport {
         leader: Some(1),
         leader_heard: Some(true),
         term: 3,
-        version: Some("0.2.0".into()),
+        version: Some("0.4.0".into()),
         members: (1..=3).map(member).collect(),
         signers: SIGNERS.map(signer).into(),
+        health: Some(v1::Health::default()),
         ..v1::NodeStatusResponse::default()
     };
     NodeReport { node_id, address: String::new(), status: Ok(answer) }
@@ -49,6 +42,12 @@ fn cluster(nodes: Vec<NodeReport>, troubles: &[(&str, &str)]) -> ClusterView {
         severity: "warning".into(),
         text: (*text).into(),
     };
+    let activity = v1::KeyActivity {
+        standbys: vec!["beta".into(), "gamma".into()],
+        reports_signatures: true,
+        signed: Some(v1::CometbftPosition { height: 7, round: 0, step: v1::Step::Precommit as i32 }),
+        ..v1::KeyActivity::default()
+    };
     let key = v1::Key {
         key_id: vec![1; 32],
         name: "val".into(),
@@ -60,11 +59,11 @@ fn cluster(nodes: Vec<NodeReport>, troubles: &[(&str, &str)]) -> ClusterView {
         }),
         condition: Some(v1::KeyCondition {
             troubles: troubles.iter().map(trouble).collect(),
-            activity: None,
+            activity: Some(activity),
         }),
         ..v1::Key::default()
     };
-    view.keys = Some(vec![KeyStatus::of(&key, &view.signers).unwrap()]);
+    view.keys = Some(vec![KeyStatus::of(&key).unwrap()]);
     view
 }
 
@@ -79,7 +78,7 @@ fn a_healthy_cluster_is_well_and_fits_on_a_screen() {
     let view = StatusView::of(&cluster(vec![node(1), node(2), node(3)], &[]), Some("alpha".to_owned()));
     assert!(view.well, "{:?}", view.problems);
     let expected = "All is well.\n\nguard cluster: node 1 leads; 3 of 3 configured nodes answer\n\
-                    version 0.2.0: node 1, node 2, node 3, alpha, beta, gamma\n\
+                    version 0.4.0: node 1, node 2, node 3, alpha, beta, gamma\n\
                     signer alpha on this machine: connected, signs for val\n\n\
                     KEY NAME  STATE   HOLDER  READY STANDBYS  LAST SIGNATURE\n\
                     val       active  alpha   beta, gamma     7/0/precommit\n";
@@ -95,15 +94,14 @@ fn a_lost_machine_is_reported_with_pages() {
         let lost = v1::DisconnectedSigner { signer: "gamma".into(), ..Default::default() };
         answer.disconnected_signers = vec![lost];
     }
-    let lost = cluster(nodes, &[("no_standby", "no standby is ready")]);
+    let lost = cluster(nodes, &[]);
     let expected = [
         "guard node 3: interlock explain InterlockNodeDown",
-        "key val: interlock explain InterlockNoStandby",
         "signer gamma: interlock explain InterlockSignerWithoutGuard",
     ];
     assert_eq!(pages(&lost, Some("gamma")), expected);
     let text = render(&StatusView::of(&lost, Some("gamma".to_owned())));
-    assert!(text.starts_with("There are 3 problems.\n"), "{text}");
+    assert!(text.starts_with("There are 2 problems.\n"), "{text}");
     assert!(text.contains("\nsigner gamma on this machine: not connected\n"), "{text}");
 }
 
@@ -113,7 +111,9 @@ fn what_is_not_known_is_not_well() {
     no_keys.keys = Some(Vec::new());
     assert_eq!(pages(&no_keys, None), ["guard cluster: docs/operating/keys.md"]);
     no_keys.keys = None;
-    assert_eq!(pages(&no_keys, None), ["guard cluster: interlock explain InterlockNoLeader"]);
+    for unknown in [no_keys, changed(|leader| leader.health = None)] {
+        assert_eq!(pages(&unknown, None), ["guard cluster: interlock explain InterlockNoLeader"]);
+    }
     assert_eq!(
         pages(&cluster(vec![node(1), node(2), node(3)], &[]), Some("delta")),
         ["signer delta: interlock explain InterlockSignerWithoutGuard"],
@@ -146,12 +146,6 @@ fn each_fault_of_a_node_or_a_signer_is_a_problem_on_its_own() {
     check(|leader| leader.admitted = Some(false), guard, "InterlockStateInDoubt");
     check(|leader| leader.certificate_problem = "half".into(), guard, "InterlockCertificateFilesWrong");
     check(
-        |leader| leader.certificates.push(v1::CertificateStatus { owner: "node".into(), expires_at: 5 }),
-        guard,
-        "InterlockCertificateExpires",
-    );
-    check(|leader| leader.signers[2].certificate_expires_at = Some(5), gamma, "InterlockCertificateExpires");
-    check(
         |leader| leader.signers[2].problems.push("another cluster".into()),
         gamma,
         "InterlockSignerInTrouble",
@@ -181,37 +175,11 @@ fn the_leader_judges_the_cluster_and_each_node_itself() {
     assert_eq!(pages(&cluster(nodes, &[]), None), expected);
 }
 
+/// Guard nodes do not know the time of a network, so only the command finds this problem.
 #[test]
-fn every_trouble_of_a_key_is_a_problem_with_its_own_page() {
-    let expected = [
-        ("frozen", "interlock explain InterlockKeyStopped"),
-        ("quarantined", "interlock explain InterlockKeyStopped"),
-        ("future_watermark", "docs/operating/on-call.md"),
-        ("holder_gone", "interlock explain InterlockHolderInTrouble"),
-        ("paused", "interlock explain InterlockAutomationPaused"),
-    ];
-    let mut view = cluster(vec![node(1), node(2), node(3)], &expected.map(|(kind, _)| (kind, kind)));
-    assert_eq!(pages(&view, None), expected.map(|(_, page)| format!("key val: {page}")));
-    view.keys.as_mut().unwrap()[0].key.troubles = None;
-    assert_eq!(
-        pages(&view, None),
-        ["guard cluster: docs/operating/upgrading.md"],
-        "an older node reports nothing"
-    );
-}
-
-#[test]
-fn the_last_signature_is_that_of_this_key_at_its_holder() {
-    let elsewhere = Some(v1::CometbftPosition { height: 99, round: 0, step: v1::Step::Precommit as i32 });
-    let view = changed(|leader| {
-        let other = v1::KeyHealth { key_id: vec![2; 32], signed: elsewhere, ..Default::default() };
-        leader.signers[0].keys.insert(0, other);
-        leader.signers[2].keys[0].signed = elsewhere;
-        leader.signers.reverse();
-    });
-    let shown = StatusView::of(&view, Some("beta".to_owned()));
-    assert!(render(&shown).contains("signer beta on this machine: connected, holds no key\n"));
-    assert_eq!(shown.keys.unwrap()[0].last_signature, "7/0/precommit");
+fn a_watermark_in_the_future_is_a_problem() {
+    let view = cluster(vec![node(1), node(2), node(3)], &[("future_watermark", "far ahead")]);
+    assert_eq!(pages(&view, None), ["key val: docs/operating/on-call.md"]);
 }
 
 #[test]
@@ -225,17 +193,17 @@ fn the_table_names_a_primary_that_does_not_have_the_lease() {
             primary: Some(primary.into()),
             ..v1::Key::default()
         };
-        let view = changed(|_| {});
-        let [_, _, shown, ..] = super::KeyView::of(&KeyStatus::of(&key, &view.signers).unwrap(), &view).row();
+        let [_, _, shown, ..] = super::KeyView::of(&KeyStatus::of(&key).unwrap()).row();
         assert_eq!(shown, cell);
     }
 }
 
 #[test]
 fn a_leader_without_a_majority_is_not_named() {
-    let mut older = node(1);
-    older.status.as_mut().unwrap().leader_heard = None;
-    let view = cluster(vec![older, silent(2), silent(3)], &[]);
+    let mut follower = node(2);
+    let voters = (1..=5).map(|node_id| v1::MemberStatus { node_id, voter: true, ..Default::default() });
+    follower.status.as_mut().unwrap().members = voters.collect();
+    let view = cluster(vec![silent(1), follower, silent(3)], &[]);
     assert_eq!((view.leader, StatusView::of(&view, None).leader), (Some(1), None));
     assert_eq!(StatusView::of(&changed(|_| {}), None).leader, Some(1));
 }
@@ -273,7 +241,7 @@ fn a_node_that_accepts_a_revoked_certificate_is_a_problem() {
     assert_eq!(reported([of_a(&["01"]), of_a(&["01"]), of_a(&["01"])]), "");
     assert_eq!(reported([of_a(&[]), of_a(&[]), of_a(&["01"])]), "1 2");
     assert_eq!(reported([of_a(&["01"]), of_a(&["02"]), of_a(&["01", "02"])]), "1 2");
-    assert_eq!(reported([of_a(&["01"]), Vec::new(), of_a(&["01"])]), "", "an older release is unknown");
+    assert_eq!(reported([of_a(&["01"]), Vec::new(), of_a(&["01"])]), "", "a node without lists is unknown");
     let both = vec![list("a", &["01"]), list("b", &[])];
     assert_eq!(reported([of_a(&["01"]), both, vec![list("b", &[])]]), "", "a change of the CA");
     let restarted = vec![v1::RevocationList { missing_serials: vec!["01".into()], ..list("a", &[]) }];
@@ -281,28 +249,20 @@ fn a_node_that_accepts_a_revoked_certificate_is_a_problem() {
 }
 
 #[test]
-fn advice_is_shown_and_all_is_well_also_with_an_older_leader() {
-    let found = |severity: &str| {
-        vec![v1::Problem {
-            kind: "old_defaults".into(),
-            severity: severity.into(),
-            about: "key val".into(),
-            text: "use --shared on".into(),
-            ..v1::Problem::default()
-        }]
-    };
-    for (health, expected) in [
-        (v1::Health { advice: found("advice"), ..Default::default() }, "use --shared on"),
-        (v1::Health { problems: found("warning"), ..Default::default() }, "old_defaults: follow its page"),
-    ] {
-        let mut leader = node(1);
-        leader.status.as_mut().unwrap().health = Some(health);
-        let view = StatusView::of(&cluster(vec![leader, node(2), node(3)], &[]), None);
+fn advice_is_shown_and_all_is_well() {
+    let advice = vec![v1::Problem {
+        kind: "old_defaults".into(),
+        severity: "advice".into(),
+        about: "key val".into(),
+        text: "use --shared on".into(),
+        ..v1::Problem::default()
+    }];
+    let cluster = changed(|leader| leader.health = Some(v1::Health { advice, ..Default::default() }));
+    let view = StatusView::of(&cluster, None);
 
-        let text = render(&view);
-        assert!(view.well && text.starts_with("All is well."), "{text}");
-        assert!(text.contains(&format!("\nadvice for key val: {expected}\n")), "{text}");
-    }
+    let text = render(&view);
+    assert!(view.well && text.starts_with("All is well."), "{text}");
+    assert!(text.contains("\nadvice for key val: use --shared on\n"), "{text}");
 }
 
 #[test]

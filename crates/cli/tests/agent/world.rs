@@ -61,7 +61,6 @@ impl World {
         let nodes =
             (1..).zip(&configs).map(|(id, config)| files.node_spec(id, config).start().unwrap()).collect();
         let world = Self { directory, ttl_ms, cluster_id, clients, nodes, signed };
-        world.run("cluster raise-rules --newest --wait 60 --config operator.toml");
         world.run(&format!(
             "key add --config operator.toml --name val --protocol generic --chain-id chain-1 --public-key 0303 \
              --signer alpha --signer beta --never-signed --lease-ttl {ttl_ms}"

@@ -58,12 +58,8 @@ fn announced_work_is_seen_and_audited_and_outlasts_its_leader() {
 
 #[test]
 fn a_wrong_announcement_changes_nothing() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     guard.json(&format!("{ADD} --name val --public-key 01"));
-    let old_rules = guard.refused("announce val --reason r --config operator.toml", 1, "IL-0040");
-    assert!(old_rules.contains("R41 RulesInForce"), "{old_rules}");
-
-    guard.raise_rules();
     guard.json(&format!("{ADD} --name sol --public-key 02 --lease-ttl 8000"));
     // The last one replaces the first one, so it needs no room.
     for number in 0..=8 {

@@ -26,9 +26,8 @@ fn incomplete(guard: &Guard, line: &str) -> (Value, Value) {
     (serde_json::from_str(&ended.stdout).unwrap(), error)
 }
 
-/// It has no event trail, so reports read the audit trail.
 fn guard_with_a_frozen_key() -> Guard {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     let key = format!("--name val --chain-id chain-1 --public-key {PUBLIC_KEY} --signer alpha --at-height 7");
     guard.json(&format!("key add {key}"));
     guard.json("key freeze val --reason stolen");
@@ -39,15 +38,16 @@ fn guard_with_a_frozen_key() -> Guard {
 fn who_changed_which_key_and_when() {
     let guard = guard_with_a_frozen_key();
     let view = report(&guard);
-    let changes: Vec<_> = view["changes"].as_array().unwrap().iter().collect();
-    let expected = [("added", Value::Null, Value::Null), ("frozen", json!("operator ops"), json!("stolen"))];
+    let changes: Vec<_> =
+        view["changes"].as_array().unwrap().iter().filter(|it| it["key_name"] == "val").collect();
+    let expected =
+        [("added", json!("operator ops"), Value::Null), ("frozen", json!("operator ops"), json!("stolen"))];
     assert_eq!(changes.len(), expected.len(), "{view}");
     for (change, (kind, by, reason)) in changes.into_iter().zip(expected) {
         assert_eq!((&change["kind"], &change["by"], &change["reason"]), (&json!(kind), &by, &reason));
-        assert_eq!(change["key_name"], "val");
         assert!(change["applied_at"].as_str().unwrap().ends_with('Z'), "{change}");
     }
-    assert_eq!((&view["complete"], &view["node_id"], &view["records"]), (&json!(true), &json!(1), &json!(2)));
+    assert_eq!((&view["complete"], &view["node_id"]), (&json!(true), &json!(1)));
     let chain = &view["chain"];
     assert_eq!((&chain["holds"], &chain["gap_count"]), (&json!(true), &json!(0)), "{chain}");
     assert_eq!(chain["digest"], guard.json("audit verify")["chain"]);
@@ -59,7 +59,7 @@ fn who_changed_which_key_and_when() {
         "\nFailovers and drills\nno such record\n",
         "intact: each record follows from the previous one\n",
         "not compared with another guard node\n",
-        "- backups: `backup saved` in the logs of the guard nodes",
+        "- certificate changes: ",
     ] {
         assert!(table.stdout.contains(part), "{part:?} is missing: {}", table.stdout);
     }
@@ -75,10 +75,7 @@ fn a_report_that_cannot_know_everything_says_so() {
     let after = now();
     // The files do not show whether this node had everything when it stopped.
     let (view, _) = incomplete(&guard, &format!("{FROM} --to {after} --data-dir data"));
-    assert_eq!(
-        (&view["node_id"], &view["complete"], &view["records"]),
-        (&Value::Null, &json!(false), &json!(2))
-    );
+    assert_eq!((&view["node_id"], &view["complete"]), (&Value::Null, &json!(false)));
     assert!(view["missing"][0].as_str().unwrap().contains("newer records"), "{view}");
     let table = guard.scratch.run(&format!("audit report {FROM} --to {after} --data-dir data"));
     assert!(table.stdout.contains("\nINCOMPLETE: newer records"), "{table:?}");
@@ -116,12 +113,6 @@ pub(crate) fn has_the_failovers_and_the_drill(guard: &Guard) {
     assert_eq!((&view["chain"]["holds"], &view["double_signs"]), (&json!(true), &json!([])), "{view}");
 }
 
-fn guard_with_events() -> Guard {
-    let guard = guard_with_a_frozen_key();
-    guard.json("cluster raise-rules --newest");
-    guard
-}
-
 fn succeed(guard: &Guard, line: &str) -> String {
     let ended = guard.scratch.run(line);
     assert_eq!(ended.code, 0, "{line}: {ended:?}");
@@ -135,8 +126,8 @@ fn acts(view: &Value) -> Vec<String> {
 }
 
 #[test]
-fn each_privileged_act_has_its_author_and_the_older_trail_stays_in_the_report() {
-    let guard = guard_with_events();
+fn each_privileged_act_has_its_author() {
+    let guard = guard_with_a_frozen_key();
     succeed(&guard, "pki issue --dir pki --role backup --name daily");
     let operator = std::fs::read_to_string(guard.scratch.path("operator.toml")).unwrap();
     guard.scratch.write("job.toml", &operator.replace("operator-ops", "backup-daily"));
@@ -153,17 +144,10 @@ fn each_privileged_act_has_its_author_and_the_older_trail_stays_in_the_report() 
     }
 
     let view = report(&guard);
-    let mut found = acts(&view);
-    // Each rule version with an event trail has its own act.
-    found.dedup_by(|act, earlier| act == earlier && act.starts_with("rules-raised"));
+    let found = acts(&view);
     assert_eq!(
         found[..4],
-        [
-            "frozen operator ops",
-            "rules-raised operator ops",
-            "added operator ops",
-            "backup-saved backup daily"
-        ]
+        ["added operator ops", "frozen operator ops", "added operator ops", "backup-saved backup daily"]
     );
     assert!(found.len() == 5 && found[4].starts_with("exported viewer"), "{found:?}");
     assert_eq!(view["chain"]["digest"], guard.json("audit verify")["chain"]);
@@ -180,7 +164,7 @@ fn each_privileged_act_has_its_author_and_the_older_trail_stays_in_the_report() 
 
 #[test]
 fn an_export_continues_after_any_interruption_and_no_change_of_it_passes() {
-    let guard = guard_with_events();
+    let guard = guard_with_a_frozen_key();
     let read = |file: &str| std::fs::read_to_string(guard.scratch.path(file)).unwrap();
     for (file, flag) in [("events", " --events"), ("records", "")] {
         let (export, from) = (format!("audit export{flag} --append {file} --config viewer.toml"), now());
@@ -223,7 +207,7 @@ fn an_export_continues_after_any_interruption_and_no_change_of_it_passes() {
         }
     }
 
-    let other = guard_with_events();
+    let other = guard_with_a_frozen_key();
     for (file, flag) in
         [("events", " --events"), ("records", ""), ("records", " --events"), ("operator.toml", "")]
     {

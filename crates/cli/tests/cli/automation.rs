@@ -15,14 +15,9 @@ fn add(name: &str, rest: &str) -> String {
 
 #[test]
 fn a_pause_is_set_seen_and_lifted() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     done(&guard, &add("val", "--protocol generic --public-key 0102 --chain-id net --never-signed"));
     let pause = "automation pause val --reason works --config operator.toml";
-    let refused = guard.refused(pause, 1, "IL-0040");
-    assert!(refused.contains("R41 RulesInForce"), "{refused}");
-    for rules in [2, 3] {
-        assert_eq!(guard.json("cluster raise-rules")["rules"], rules);
-    }
     done(&guard, pause);
     let (_, again) = done(&guard, pause);
     assert!(again.contains("already"), "{again}");

@@ -1,7 +1,7 @@
 //! Runs a guard cluster of one node for other tests. They check what operators and signers meet on a healthy cluster.
 
 use crate::support::Scratch;
-use interlock_testkit::files::{Member, RAISE_RULES, node_config, tls_section};
+use interlock_testkit::files::{Member, node_config, tls_section};
 use interlock_testkit::wait::until;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -88,17 +88,6 @@ pub(crate) fn write_node(scratch: &Scratch, name: &str, id: u64, data: &str, mem
 
 impl Guard {
     pub(crate) fn start() -> Self {
-        let guard = Self::with_oldest_rules();
-        guard.raise_rules();
-        guard
-    }
-
-    pub(crate) fn raise_rules(&self) {
-        self.json(&RAISE_RULES.join(" "));
-    }
-
-    /// Only for a test about rule versions.
-    pub(crate) fn with_oldest_rules() -> Self {
         let scratch = Scratch::new();
         assert_eq!(scratch.run("pki init --dir pki").code, 0);
         for (role, name) in

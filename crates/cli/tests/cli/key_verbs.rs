@@ -88,21 +88,13 @@ fn a_key_of_every_protocol_needs_its_claim() {
 
 #[test]
 fn policy_and_rules_and_signers() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     done(&guard, &cometbft("val", "--at-height 7"));
     let windows = "key policy val --window-heights 4 --reason w --config operator.toml";
-    let message = guard.refused(windows, 1, "IL-0040");
-    assert!(message.contains("R41 RulesInForce"), "{message}");
     guard.refused("cluster raise-rules --config viewer.toml", 1, "IL-0044");
-    assert_eq!(guard.json("cluster raise-rules"), json!({"rules": 2, "already": false}));
-    assert_eq!(guard.json("cluster raise-rules"), json!({"rules": 3, "already": false}));
-    let raised = guard.scratch.run("cluster raise-rules --newest --config operator.toml");
-    assert_eq!((raised.code, &*raised.stdout), (0, "rule version 9 is in force\n"), "{raised:?}");
-    assert_eq!(
-        raised.stderr,
-        [4, 5, 6, 7, 8, 9].map(|rules| format!("raised the rule version to {rules}\n")).concat()
-    );
-    assert_eq!(guard.json("cluster raise-rules --newest"), json!({"rules": 9, "already": true}));
+    for line in ["cluster raise-rules", "cluster raise-rules --newest"] {
+        assert_eq!(guard.json(line), json!({"rules": interlock_core::book::RULES_NEWEST, "already": true}));
+    }
     done(&guard, windows);
     let key = guard.json("key show val");
     assert_eq!((&key["window_heights"], &key["max_jump_heights"]), (&json!(4), &json!(10_000)));

@@ -88,17 +88,10 @@ fn roles_are_kept_apart() {
 /// No command lowers a height. So a key with a mistyped height must be removed and added again.
 #[test]
 fn a_mistyped_height_has_a_way_out_while_nothing_was_approved() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     let public = write_key(&guard.scratch, "key.json", 1);
     let mistyped = format!("{} --at-height 1797895000", add_without_claim(&public));
     let remove = "key remove val --reason typing --config operator.toml";
-    assert_eq!(guard.scratch.run(&add("old", KEY)).code, 0);
-    let old = "key remove old --reason typing --config operator.toml";
-    assert!(guard.refused(old, 1, "IL-0040").contains("R41 RulesInForce"));
-    for _ in 2..=4 {
-        guard.json("cluster raise-rules");
-    }
-    assert!(guard.refused(old, 1, "IL-0040").contains("R38 KeyUnused"), "nobody knows whether it signed");
     // The height of a chain node shows the mistake. Without a terminal for a confirmation, the command fails.
     for (chain, exit, code, part) in
         [("chain-1", 2, "IL-0150", "is at height 1797"), ("chain-2", 2, "IL-0005", "chain-2")]

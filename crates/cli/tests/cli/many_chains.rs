@@ -164,14 +164,11 @@ fn vote(nodes: &mut [Option<Validator>], heights: &mut [i64]) {
 
 #[test]
 fn a_signer_in_maintenance_loses_its_leases_and_gets_none() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     let run = |line: &str| guard.scratch.run(&format!("{line} --reason test --config operator.toml"));
     for number in [1, 2] {
         add_key(&guard, number, "--signer alpha --signer gamma");
     }
-    let old_rules = run("failover --all-from alpha");
-    assert!(old_rules.code == 1 && old_rules.stderr.contains("R41"), "{old_rules:?}");
-    guard.json("cluster raise-rules --newest");
     assert_eq!(run("failover --all-from alhpa").code, 2);
     let (_alpha, _nodes) = start_signer(&guard, "alpha", &[1, 2]);
     [1, 2].into_iter().for_each(|number| wait_for_holder(&guard, number, Some("alpha")));

@@ -2,7 +2,7 @@
 
 use crate::audit_report::now;
 use crate::guard::{Guard, Running, member, tls, write_member, write_node};
-use crate::recovery::{three_nodes, three_nodes_with_oldest_rules};
+use crate::recovery::three_nodes;
 use crate::support::Ended;
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
 use interlock_testkit::link::Link;
@@ -59,8 +59,8 @@ fn a_node_that_does_not_run_stays_a_learner_and_can_be_moved_and_removed() {
 }
 
 #[test]
-fn a_dead_voter_is_replaced_and_the_rules_wait_for_it() {
-    let (guard, mut nodes, _) = three_nodes_with_oldest_rules();
+fn a_dead_voter_is_replaced() {
+    let (guard, mut nodes, _) = three_nodes();
     let scratch = &guard.scratch;
     for to in [1, 2] {
         let transfer = format!("cluster transfer-leader --to {to}");
@@ -79,20 +79,10 @@ fn a_dead_voter_is_replaced_and_the_rules_wait_for_it() {
     assert_eq!(scratch.run(&format).code, 0);
     nodes.insert(4, Running::start(scratch, "node start --config node-4.toml", "node-4.log"));
 
-    until(&guard, "cluster raise-rules", |ended, _| ended.code == 1 && ended.stderr.contains("node 3"));
-    std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| {
-            let started = Instant::now();
-            (scratch.run("cluster raise-rules --newest --wait 30 --config operator.toml"), started.elapsed())
-        });
-        let replace = format!("cluster replace 3 4 --peer-address {peers} --client-address {clients}");
-        let (_, replaced) = until(&guard, &replace, |ended, _| ended.code == 0);
-        assert_eq!((&replaced["stage"], column(&replaced, "id")), (&json!("done"), json!([1, 2, 4])));
-        assert_eq!(column(&replaced, "role"), json!(["voter", "voter", "voter"]));
-        // On a busy machine, the replacement can take longer than the command waits.
-        let (raised, waited) = waiting.join().unwrap();
-        assert!(raised.code == 0 || waited >= Duration::from_secs(30), "{raised:?}");
-    });
+    let replace = format!("cluster replace 3 4 --peer-address {peers} --client-address {clients}");
+    let (_, replaced) = until(&guard, &replace, |ended, _| ended.code == 0);
+    assert_eq!((&replaced["stage"], column(&replaced, "id")), (&json!("done"), json!([1, 2, 4])));
+    assert_eq!(column(&replaced, "role"), json!(["voter", "voter", "voter"]));
     let (removed, _) = until(&guard, "cluster remove 4", |ended, _| ended.code == 0);
     assert!(removed.stderr.contains("2 voters tolerate no failure"), "{removed:?}");
 }
@@ -187,17 +177,18 @@ fn a_new_node_votes_only_after_it_has_answered_for_three_seconds() {
 
 #[test]
 fn a_learner_that_was_away_between_two_commands_begins_again() {
-    let guard = Guard::with_oldest_rules();
+    let guard = Guard::start();
     let add = add_learner(&guard);
     let node = start_learner(&guard);
     until(&guard, "cluster members", |_, view| view["members"][1]["silent_ms"].is_u64());
     std::thread::sleep(Duration::from_secs(3));
     drop(node);
     // When node 2 has this record, its new process has answered the leader.
-    until(&guard, "cluster raise-rules", |ended, _| ended.code == 0);
+    guard.json("automation pause --all --reason record");
+    let records = guard.json("audit verify --node 1")["records"].as_u64();
     let started = Instant::now();
     let _node = start_learner(&guard);
-    until(&guard, "audit verify --node 2", |_, view| view["records"].as_u64() > Some(0));
+    until(&guard, "audit verify --node 2", |_, view| view["records"].as_u64() >= records);
     assert_votes_after_three_seconds(&guard, &add, started);
 }
 

@@ -2,7 +2,6 @@
 
 use crate::guard::{Guard, Running, write_node};
 use crate::support::{Scratch, golden};
-use interlock_testkit::wait::until;
 
 fn scratch() -> Scratch {
     let scratch = Scratch::new();
@@ -193,20 +192,11 @@ fn a_log_that_cannot_be_written_ends_nothing() {
 }
 
 #[test]
-fn a_cluster_that_is_formatted_with_the_newest_rules_needs_no_raise_and_another_gets_advice() {
-    let mut guard = Guard::with_oldest_rules();
-    assert_eq!(guard.json("cluster status")["advice"][0]["kind"], "old_rules");
-
-    assert_eq!(guard.node.take().map(Running::end), Some(0));
-    std::fs::remove_dir_all(guard.scratch.path("data")).unwrap();
-    let format = format!("node format --config node.toml --newest-rules --cluster-id {}", guard.cluster_id);
-    assert_eq!(guard.scratch.run(&format).code, 0);
-    guard.node = Some(Running::start(&guard.scratch, "node start --config node.toml", "node.log"));
-    guard.wait_for_leader();
-
-    until("the newest rules", || {
-        let status = guard.json("cluster status");
-        let is_newest = status["nodes"][0]["rule_version"] == interlock_core::book::RULES_NEWEST;
-        if is_newest && status["advice"][0].is_null() { Ok(()) } else { Err(status.to_string()) }
-    });
+fn a_new_cluster_has_the_newest_rules_for_its_first_key() {
+    let guard = Guard::start();
+    guard.json(
+        "key add --name val --protocol generic --public-key 01 --chain-id c --signer alpha --never-signed",
+    );
+    assert_eq!(guard.json("cluster status")["nodes"][0]["rule_version"], interlock_core::book::RULES_NEWEST);
+    guard.json("key remove val --reason mistyped");
 }

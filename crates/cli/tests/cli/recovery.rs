@@ -41,13 +41,7 @@ fn contents(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 /// Replaces the node of `Guard::start` by three nodes.
 pub(crate) fn three_nodes() -> (Guard, BTreeMap<u64, Running>, String) {
-    let (guard, nodes, guards) = three_nodes_with_oldest_rules();
-    guard.raise_rules();
-    (guard, nodes, guards)
-}
-
-pub(crate) fn three_nodes_with_oldest_rules() -> (Guard, BTreeMap<u64, Running>, String) {
-    let mut guard = Guard::with_oldest_rules();
+    let mut guard = Guard::start();
     drop(guard.node.take());
     let scratch = &guard.scratch;
     for (role, name) in [("node", "2"), ("node", "3"), ("signer", "beta")] {

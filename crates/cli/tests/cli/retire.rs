@@ -87,11 +87,3 @@ fn the_option_and_each_other_standing_let_a_key_retire() {
         assert_eq!(guard.json(&format!("key show {name}"))["state"], "retired");
     }
 }
-
-#[test]
-fn a_cluster_that_records_no_exports_only_warns() {
-    let guard = Guard::with_oldest_rules();
-    add_frozen(&guard, "val");
-    let ended = retire(&guard, "val", Standing::InSet, "--config operator.toml");
-    assert!(ended.code == 0 && ended.stderr.contains("warning: the validator of val"), "{ended:?}");
-}

@@ -31,7 +31,6 @@ impl World {
         }
     }
 
-    /// An older leader may report problems that do not exist.
     fn upgrade(&mut self, outcome: Outcome) {
         self.signs(Outcome::Signs);
         self.files.program = PROGRAM.into();

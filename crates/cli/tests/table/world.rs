@@ -3,7 +3,6 @@
 use crate::chain::{Chain, history_options, key_options};
 use crate::kinds::{Kind, Mode};
 use crate::machine::Machine;
-use interlock_core::book::RULES_NEWEST;
 use interlock_testkit::files::{ClusterFiles, Member};
 use interlock_testkit::process::Process;
 use serde_json::Value;
@@ -36,7 +35,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// A world that `is_old` runs the older program, with the rule version before the newest.
+    /// A world that `is_old` runs the last release, with its newest rule version.
     pub(crate) fn start(kind: Kind, mode: Mode, is_old: bool) -> Self {
         let older = std::env::var_os("INTERLOCK_UPGRADE_FROM").filter(|_| is_old);
         let members = (1..=3).map(|id| Member { http: None, ..Member::on_free_ports(id).unwrap() }).collect();
@@ -44,8 +43,6 @@ impl World {
 
         world.start_nodes();
         if is_old {
-            while world.json("cluster raise-rules --wait 60")["rules"] != RULES_NEWEST - 1 {}
-        } else {
             world.must("cluster raise-rules --newest --wait 60");
         }
 

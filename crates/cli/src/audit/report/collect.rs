@@ -11,7 +11,6 @@ use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
 use super::validators::{Identity, ValidatorSet, Validators};
 use crate::key::view::AtView;
-use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::events::{AlarmRecord, EpochClock, Event, Fact, KeyPrefix, Link, Sheet};
 use interlock_core::{
     Action, AuditChain, Command, KeyId, LogPosition, Position, Protocol, Rule, StateName, Verdict,
@@ -24,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Most refused positions that are listed. A signer can request any number of them, so the others are only counted.
 const DOUBLE_SIGNS_MAX: usize = 1000;
+/// In a stored audit trail, the event trail begins with the raise to this rule version or a later one.
+const FIRST_RULES_WITH_EVENTS: u32 = 8;
 
 /// Where and when a record was applied.
 #[derive(Debug, Clone, Serialize)]
@@ -96,7 +97,7 @@ pub(super) struct Collected {
     /// `None`: the period has no record.
     #[serde(skip)]
     pub(super) chain: Option<ChainReport>,
-    /// Place and digest of the newest record of the period, for a comparison with other nodes.
+    /// Place and digest of the newest record of the period.
     #[serde(skip)]
     pub(super) newest: Option<(LogPosition, AuditChain)>,
     /// The same in the event trail.
@@ -242,7 +243,8 @@ impl Collector {
         let begins_cluster = stored.before == Some(AuditChain::start());
         self.oldest.get_or_insert((record.at, record.applied_at_ms, begins_cluster));
         self.newest_ms = record.applied_at_ms.or(self.newest_ms);
-        self.reaches_events |= record.verdict == Verdict::RulesRaised { rules: RULES_WITH_EVENTS };
+        self.reaches_events |=
+            matches!(record.verdict, Verdict::RulesRaised { rules: FIRST_RULES_WITH_EVENTS.. });
         self.identify(&record.command, &record.verdict, record.applied_at_ms);
         // A record without a time gets the time of the record before it. If there is none, the record is listed,
         // because it may belong to the period.
@@ -383,13 +385,7 @@ impl Collector {
         };
         match entry {
             Entry::Change(what) => self.found.changes.push(Placed { place, what }),
-            Entry::Move(mut what) => {
-                if let Some(before) = self.found.moves.iter_mut().rfind(|it| it.place.key_id == place.key_id)
-                {
-                    what.mark_old_drill(&mut before.what);
-                }
-                self.found.moves.push(Placed { place, what });
-            }
+            Entry::Move(what) => self.found.moves.push(Placed { place, what }),
             Entry::DoubleSign { position, signer } => {
                 self.found.double_sign_requests += 1;
                 if let Some(known) = self.double_signs.get_mut(&(key, position)) {

@@ -106,6 +106,18 @@ fn report(trail: &[StoredRecord], end: End) -> Collected {
     collector.finish(end)
 }
 
+/// Bug: a failover and its return counted as drills if their reason had that word.
+#[test]
+fn a_failover_and_its_return_are_no_drill() {
+    let mut node = Node::new();
+    node.grant(900, "alpha", "automatic: no signer holds the lease", None);
+    node.grant(1_100, "beta", "operator ops: this is not a drill", None);
+    node.grant(1_200, "alpha", "operator ops: this is not a drill", None);
+
+    let causes: Vec<_> = node.report(CURRENT).moves.iter().map(|moved| moved.what.cause).collect();
+    assert_eq!(causes, [MoveCause::Operator; 2]);
+}
+
 #[test]
 fn a_period_has_its_changes_failovers_and_double_signs_and_no_others() {
     let mut node = Node::new();
@@ -357,7 +369,7 @@ fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
 fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     use interlock_core::witness::{Outcome, Run, Witnessed};
     let mut node = Node::new();
-    for rules in node.state.rule_version()..interlock_core::book::RULES_WITH_WITNESS {
+    for rules in node.state.rule_version()..interlock_core::book::RULES_NEWEST {
         let action = Action::RaiseRules { expected_rules: rules, rules: rules + 1 };
         node.apply(100, &Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
     }

@@ -68,18 +68,6 @@ pub(super) struct Move {
     pub(super) fenced: Option<String>,
 }
 
-impl Move {
-    /// Older releases do not mark a drill. It went there and back for one reason, which usually has that word.
-    pub(super) fn mark_old_drill(&mut self, before: &mut Self) {
-        let has_word = self.reason.as_ref().is_some_and(|text| text.to_lowercase().contains("drill"));
-        let is_return = before.from.as_ref() == Some(&self.to) && before.reason == self.reason;
-        if has_word && is_return && [before.cause, self.cause] == [MoveCause::Operator; 2] {
-            before.cause = MoveCause::Drill;
-            self.cause = MoveCause::Drill;
-        }
-    }
-}
-
 impl Entry {
     pub(super) fn of_event(event: &Event) -> Self {
         let by = event.author.as_ref().map(ToString::to_string);

@@ -32,10 +32,6 @@ fn a_failover_has_its_cause() {
     assert_eq!(cause("operator ops: kernel"), "operator");
     assert_eq!(cause("operator ops: this is not a drill"), "operator");
     assert_eq!(["operator ops: after the incident [drill]", "operator ops: drill"].map(cause), ["drill"; 2]);
-    let mut there = Move { from: Some("home".into()), ..moved_because("operator ops: Fire-Drill", None) };
-    let mut back = Move { to: "home".into(), ..there.clone() };
-    back.mark_old_drill(&mut there);
-    assert_eq!([there.cause, back.cause], [MoveCause::Drill; 2]);
     assert_eq!(cause("automatic: drilled through"), "automatic");
     let fenced =
         moved_because("operator ops: dead", Some(Grounds::Fenced(reason("operator ops: power is off"))));

@@ -1,9 +1,6 @@
 //! Compares the digest at the end of the period with those of other guard nodes. A person who changes all files of one
 //! node can recalculate its digests, but not those of the others.
 
-use interlock_client::OperatorClient;
-use interlock_core::{AuditChain, LogPosition};
-use interlock_proto::v1;
 use serde::Serialize;
 use std::fmt;
 
@@ -17,28 +14,6 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Asks each of these nodes for the record at this place.
-    pub(super) async fn ask(
-        client: &OperatorClient,
-        nodes: impl IntoIterator<Item = u64>,
-        (at, digest): (LogPosition, AuditChain),
-    ) -> Self {
-        let request =
-            v1::AuditPageRequest { from_log_index: at.log_index, from_item: at.item, count: 1, key_id: None };
-        let mut comparison = Self::default();
-        for node in nodes {
-            let answer = client.audit_page(Some(node), &request).await;
-            let record = answer.ok().and_then(|(_, page)| page.records.into_iter().next());
-            comparison.add(node, at, digest, record.as_ref());
-        }
-        comparison
-    }
-
-    fn add(&mut self, node: u64, at: LogPosition, digest: AuditChain, record: Option<&v1::AuditRecord>) {
-        let record = record.filter(|record| (record.log_index, record.item) == (at.log_index, at.item));
-        self.count(node, record.map(|record| record.chain == digest.as_bytes()));
-    }
-
     pub(super) fn count(&mut self, node: u64, agrees: Option<bool>) {
         let list = match agrees {
             Some(true) => &mut self.same_on,
@@ -72,21 +47,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_same_record_counts_as_an_answer() {
-        let (at, digest) = (LogPosition { log_index: 7, item: 1 }, AuditChain::start());
-        let record = |item, chain: &[u8]| v1::AuditRecord {
-            log_index: 7,
-            item,
-            chain: chain.to_vec(),
-            ..v1::AuditRecord::default()
-        };
+    fn each_node_is_listed_by_its_answer() {
         let mut comparison = Comparison::default();
-        comparison.add(2, at, digest, Some(&record(1, digest.as_bytes())));
-        comparison.add(3, at, digest, Some(&record(1, &[0; 32])));
-        comparison.add(4, at, digest, Some(&record(2, digest.as_bytes())));
-        comparison.add(5, at, digest, None);
-        comparison.add(6, at, digest, Some(&v1::AuditRecord { log_index: 8, ..record(1, &[0; 32]) }));
-        let expected = Comparison { same_on: vec![2], differs_on: vec![3], unknown_on: vec![4, 5, 6] };
+        for (node, agrees) in [(2, Some(true)), (3, Some(false)), (4, None)] {
+            comparison.count(node, agrees);
+        }
+        let expected = Comparison { same_on: vec![2], differs_on: vec![3], unknown_on: vec![4] };
         assert_eq!(comparison, expected);
         let text = comparison.to_string();
         assert!(

@@ -1,7 +1,6 @@
 //! Gives the collector what the trails have about a period, and finds what they lack.
 
 use super::collect::{Collected, Collector, End};
-use super::nodes;
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
 use crate::audit::export_file::{self, Line};
@@ -40,26 +39,11 @@ fn add_page(collector: &mut Collector) -> impl FnMut(Page) -> Result<(), CliErro
     }
 }
 
-/// Before rule version 8, there is only the audit trail of each node.
+/// A data directory from before rule version 8 has only the audit trail.
 async fn of_records(source: &mut Source, mut collector: Collector) -> Result<Reading, CliError> {
     let damage = source.read_all(add_page(&mut collector)).await?;
-    let now_ms = now_ms();
-    let Source::Node { client, id } = source else {
-        return Ok(Reading {
-            found: collector.finish(End { now_ms, is_current: false }),
-            damage,
-            ..Reading::default()
-        });
-    };
-
-    let mut nodes = nodes(client).await;
-    let is_current = id.and_then(|id| nodes.remove(&id)?).is_some_and(|it| it.leader_heard == Some(true));
-    let found = collector.finish(End { now_ms, is_current });
-    let comparison = match found.newest {
-        Some(newest) => Comparison::ask(client, nodes.into_keys(), newest).await,
-        None => Comparison::default(),
-    };
-    Ok(Reading { found, comparison, damage })
+    let found = collector.finish(End { now_ms: now_ms(), is_current: false });
+    Ok(Reading { found, damage, ..Reading::default() })
 }
 
 async fn of_events(

@@ -21,7 +21,7 @@ const NOT_RECORDED: [NotRecorded; 3] = [
         find: "`certificates reloaded` in the log of each process; `interlock pki show --dir PKI` lists the certificates",
     },
     NotRecorded {
-        what: "drills of older releases whose reason does not contain the word `drill`",
+        what: "which failovers were drills, if an old release stored them without a mark",
         find: "the failovers above with cause `operator`",
     },
     NotRecorded {
@@ -29,7 +29,7 @@ const NOT_RECORDED: [NotRecorded; 3] = [
         find: "the metric `interlock_signer_refusals_total` with rule `S7`",
     },
 ];
-/// The same before rule version 8.
+/// The same for stored records without an event trail.
 const ONLY_IN_EVENTS: [NotRecorded; 4] = [
     NotRecorded {
         what: "backups",

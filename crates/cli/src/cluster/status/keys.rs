@@ -1,6 +1,6 @@
 //! The keys in `interlock cluster status`: which key signs, on which signer, and which signers could take over.
 
-use super::{ClusterView, SignerKeyView, SignerView};
+use super::ClusterView;
 use crate::error::CliError;
 use crate::key::view::KeyView;
 use crate::output::table;
@@ -27,32 +27,17 @@ pub(super) async fn read(
     time: Duration,
 ) -> Result<(), CliError> {
     let listed = client.list_keys_within(time).await?;
-    let keys = listed.keys.iter().map(|key| KeyStatus::of(key, &view.signers));
+    let keys = listed.keys.iter().map(KeyStatus::of);
     view.keys = Some(keys.collect::<Result<_, _>>()?);
     view.more_keys = listed.more;
     Ok(())
 }
 
 impl KeyStatus {
-    pub(crate) fn of(wire: &v1::Key, signers: &[SignerView]) -> Result<Self, CliError> {
-        let key = KeyView::read(wire)?;
-        if let Some(activity) = wire.condition.as_ref().and_then(|condition| condition.activity.as_ref()) {
-            return Ok(Self { key, standbys: activity.standbys.clone() });
-        }
-        // An older leader does not name its standbys, so this is a guess.
-        let serves =
-            |served: &SignerKeyView| served.key_id == key.key_id && served.fit && served.node_connected;
-        let is_ready = |signer: &SignerView| signer.problems.is_empty() && signer.keys.iter().any(serves);
-        let may_take_over = |name: &String| {
-            key.holder.as_ref() != Some(name)
-                && signers.iter().any(|signer| signer.signer == *name && is_ready(signer))
-        };
-        let has_lease = !wire.shared && key.is_active();
-        let standbys = match has_lease && !key.has_trouble("no_standby") {
-            true => wire.signers.iter().filter(|name| may_take_over(name)).cloned().collect(),
-            false => Vec::new(),
-        };
-        Ok(Self { key, standbys })
+    pub(crate) fn of(wire: &v1::Key) -> Result<Self, CliError> {
+        let activity = wire.condition.as_ref().and_then(|condition| condition.activity.as_ref());
+        let standbys = activity.map(|activity| activity.standbys.clone()).unwrap_or_default();
+        Ok(Self { key: KeyView::read(wire)?, standbys })
     }
 }
 

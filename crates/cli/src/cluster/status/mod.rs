@@ -71,7 +71,7 @@ pub(crate) struct NodeView {
     pub(crate) reachable: bool,
     role: Option<String>,
     /// Whether voters have accepted its data, so that it takes part in consensus. False in the first moments after its
-    /// start. Null: the node does not report it.
+    /// start. Null: the node does not answer.
     pub(crate) admitted: Option<bool>,
     term: Option<u64>,
     last_log_index: Option<u64>,
@@ -87,7 +87,7 @@ pub(crate) struct NodeView {
     certificates: Vec<CertificateView>,
     /// Why the node does not use its certificate files. Null: it uses them.
     pub(crate) certificate_problem: Option<String>,
-    /// Null: the node does not report its revocation lists.
+    /// Null: the node does not answer, or has no revocation list.
     revocations: Option<RevocationsView>,
     /// It had no contact with a leader or a quorum lately.
     #[serde(skip)]
@@ -283,7 +283,7 @@ fn newest(reports: &[NodeReport]) -> Option<&v1::NodeStatusResponse> {
 
 /// The leader, if the node had contact with it lately.
 fn leader_of(answer: &v1::NodeStatusResponse) -> Option<u64> {
-    answer.leader.filter(|_| answer.leader_heard != Some(false))
+    answer.leader.filter(|_| answer.leader_heard == Some(true))
 }
 
 /// Whether a majority of the voters follows the leader of the newest answer.
@@ -299,14 +299,14 @@ fn confirmation(newest: &v1::NodeStatusResponse, reports: &[NodeReport]) -> Conf
         newest.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
     let leader = leader_of(newest);
     let mut followers: BTreeSet<u64> = BTreeSet::new();
-    for answer in answers(reports).filter(|answer| answer.term == newest.term && answer.leader == leader) {
-        match answer.leader_heard {
+    for answer in answers(reports).filter(|answer| answer.term == newest.term && leader_of(answer) == leader)
+    {
+        if Some(answer.node_id) == leader {
             // The leader reports contact only while a majority answers it. So all voters count.
-            Some(true) if Some(answer.node_id) == leader => followers.extend(&voters),
-            Some(true) => followers.extend([Some(answer.node_id), leader].into_iter().flatten()),
-            // An older release does not report whether the leader still runs.
-            None => drop(followers.insert(answer.node_id)),
-            Some(false) => {}
+            followers.extend(&voters);
+        } else {
+            followers.insert(answer.node_id);
+            followers.extend(leader);
         }
     }
     let problem = match leader {

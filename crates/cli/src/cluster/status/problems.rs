@@ -1,7 +1,6 @@
 //! Joins the problems that the guard nodes report with those that only this command can see. [`interlock_health`]
 //! decides both.
 
-use super::keys::KeyStatus;
 use super::{ClusterView, NodeView, SignerView};
 use crate::explain::shown_by;
 use crate::output::some_names;
@@ -56,11 +55,7 @@ impl Problem {
 
 /// All problems, the most serious one first. `signer` is configured on this machine.
 pub(crate) fn find(cluster: &ClusterView, signer: Option<&str>) -> Vec<Problem> {
-    let mut found: Vec<v1::Problem> = match health_of_leader(cluster) {
-        Some(health) => health.problems.clone(),
-        None => cluster.keys.iter().flatten().flat_map(troubles).collect(),
-    };
-    found.retain(|problem| !is_advice_now(problem));
+    let mut found = health_of_leader(cluster).map(|health| health.problems.clone()).unwrap_or_default();
     // Other nodes may be cut off, so only what they say about themselves counts.
     let own = cluster.nodes.iter().flat_map(|node| {
         let about = interlock_health::Subject::Node(node.id).to_string();
@@ -81,36 +76,11 @@ pub(crate) fn find(cluster: &ClusterView, signer: Option<&str>) -> Vec<Problem> 
 /// The advice of the leader.
 pub(crate) fn advice(cluster: &ClusterView) -> Vec<Problem> {
     let Some(health) = health_of_leader(cluster) else { return Vec::new() };
-
-    // The command in the text of an older leader may be wrong for the signers of the key.
-    let of_older =
-        health.problems.iter().filter(|problem| is_advice_now(problem)).map(|problem| v1::Problem {
-            severity: Severity::Advice.name().to_owned(),
-            text: format!("{}: follow its page", problem.kind),
-            ..problem.clone()
-        });
-    health.advice.iter().cloned().chain(of_older).map(Problem::read).collect()
+    health.advice.iter().cloned().map(Problem::read).collect()
 }
 
 fn health_of_leader(cluster: &ClusterView) -> Option<&v1::Health> {
     cluster.nodes.iter().find(|node| cluster.confirmed && Some(node.id) == cluster.leader)?.health.as_ref()
-}
-
-/// An older leader lists advice with the problems.
-fn is_advice_now(problem: &v1::Problem) -> bool {
-    Kind::from_label(&problem.kind).is_some_and(|kind| kind.severity() == Severity::Advice)
-}
-
-/// An older leader reports problems only with each key.
-fn troubles(KeyStatus { key, .. }: &KeyStatus) -> impl Iterator<Item = v1::Problem> {
-    key.troubles.iter().flatten().map(|trouble| v1::Problem {
-        kind: trouble.kind.clone(),
-        severity: trouble.severity.clone(),
-        about: format!("key {}", key.name),
-        text: trouble.text.clone(),
-        page: Kind::from_label(&trouble.kind).unwrap_or(Kind::NoHolder).page().to_owned(),
-        ..v1::Problem::default()
-    })
 }
 
 fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
@@ -130,8 +100,9 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
     AnswerFacts {
         confirmation: cluster.confirmation.clone(),
         nodes: nodes.collect(),
-        keys: cluster.keys.as_ref().map(Vec::len),
-        has_unjudged_keys: keys().any(|key| key.troubles.is_none()),
+        // Without the problems that the leader finds, nothing is known about the keys.
+        keys: health_of_leader(cluster).and(cluster.keys.as_ref()).map(Vec::len),
+        has_unjudged_keys: false,
         future_watermarks: future.collect(),
         disconnected: disconnected.into_iter().filter_map(|name| SignerId::parse(name).ok()).collect(),
         signers: cluster
@@ -143,16 +114,9 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
 }
 
 fn node_answer(node: &NodeView) -> NodeAnswer {
-    let expiries = node.certificates.iter().map(|certificate| Expiry {
-        of: if certificate.owner == "node" { Of::Own } else { Of::Authority },
-        at_unix_seconds: certificate.expires_at,
-    });
     NodeAnswer {
         is_admitted: node.admitted != Some(false),
-        certificates: expiries
-            .filter(|_| node.health.is_none())
-            .filter_map(|expiry| certificate_to_renew(&expiry, None))
-            .collect(),
+        certificates: Vec::new(),
         certificate_error: node.certificate_problem.clone(),
         missing_serials: node.revocations.iter().flat_map(|it| it.missing_serials.iter().cloned()).collect(),
     }

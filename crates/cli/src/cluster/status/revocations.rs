@@ -16,7 +16,7 @@ pub(super) struct RevocationsView {
 }
 
 impl RevocationsView {
-    /// `None`: the node runs an older release, which reports no lists.
+    /// `None`: the node reports no lists.
     pub(super) fn of(node: &v1::NodeStatusResponse, all: &[NodeReport]) -> Option<Self> {
         node.revocation_lists.first()?;
         let in_force = read(node, |list| list.serials.clone());

@@ -19,6 +19,7 @@ fn report(node_id: u64, cluster: u8, term: u64, leader: Option<u64>) -> NodeRepo
         node_id,
         role: role.into(),
         leader,
+        leader_heard: Some(leader.is_some()),
         term,
         members: (1..=3)
             .map(|node_id| v1::MemberStatus { node_id, voter: true, ..Default::default() })
@@ -58,9 +59,6 @@ fn a_leader_counts_only_while_a_majority_follows_it() {
     assert_eq!(view(vec![heard(1, 1, false), silent(2), silent(3)]), (None, false), "two nodes died");
     assert_eq!(view(vec![heard(1, 1, false), heard(2, 1, false), heard(3, 1, false)]), (None, false));
     assert_eq!(view(vec![silent(1), heard(2, 1, true), silent(3)]), (Some(1), true), "it and its follower");
-    // An older release still names the last leader when that leader is gone.
-    assert_eq!(view(vec![report(1, 7, 3, Some(1)), silent(2), silent(3)]), (Some(1), false));
-    assert_eq!(view(vec![report(1, 7, 3, Some(1)), report(2, 7, 3, Some(1)), silent(3)]), (Some(1), true));
 }
 
 #[test]
@@ -86,20 +84,18 @@ fn a_certificate_that_ends_soon_is_told_and_one_that_does_not_is_not() {
         let mut report = report(1, 7, 3, Some(1));
         let answer = report.status.as_mut().unwrap();
         let expires_at = now + days * day + day / 2;
-        answer.certificates = vec![v1::CertificateStatus { owner: "node".into(), expires_at }];
         let signer = |name: &str, certificate_expires_at| v1::SignerStatus {
             signer: name.into(),
             certificate_expires_at,
             ..v1::SignerStatus::default()
         };
-        answer.signers = vec![signer("alpha", Some(expires_at)), signer("older", None)];
+        answer.signers = vec![signer("alpha", Some(expires_at)), signer("beta", None)];
         shown(vec![report])
     };
     assert!(!with(31).contains("expires"), "{}", with(31));
-    assert!(with(6).contains("node 1: the certificate expires in 6 day(s)"), "{}", with(6));
-    assert!(with(-2).contains("node 1: the certificate has expired"), "{}", with(-2));
+    assert!(with(-2).contains("signer alpha: the certificate has expired"), "{}", with(-2));
     assert!(with(6).contains("signer alpha: the certificate expires in 6 day(s)"), "{}", with(6));
-    assert!(!with(-2).contains("signer older"), "what is not said is not over: {}", with(-2));
+    assert!(!with(-2).contains("signer beta"), "what is not said is not over: {}", with(-2));
 }
 
 #[test]
@@ -127,16 +123,8 @@ fn silence_of_all_is_an_error_and_not_an_empty_cluster() {
 /// Bug: with a frozen key, or without a standby, every column said `yes`.
 #[test]
 fn keys_that_do_not_sign_come_first_and_each_has_its_holder_and_standbys() {
-    let serves = |signer: &str, key: u8, fit| v1::SignerStatus {
-        signer: signer.into(),
-        keys: vec![v1::KeyHealth { key_id: vec![key; 32], fit, node_connected: true, ..Default::default() }],
-        ..v1::SignerStatus::default()
-    };
-    let mut report = heard(1, 1, true);
-    report.status.as_mut().unwrap().signers =
-        vec![serves("alpha", 1, true), serves("beta", 1, true), serves("gamma", 1, false)];
-    let mut view = read(vec![report]).unwrap();
-    let key = |id: u8, name: &str, state: &str| v1::Key {
+    let mut view = read(vec![heard(1, 1, true)]).unwrap();
+    let key = |id: u8, name: &str, state: &str, standbys: Vec<String>| v1::Key {
         key_id: vec![id; 32],
         name: name.into(),
         state: state.into(),
@@ -145,11 +133,14 @@ fn keys_that_do_not_sign_come_first_and_each_has_its_holder_and_standbys() {
             holder: Some(v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] }),
             epoch: 4,
         }),
-        condition: Some(v1::KeyCondition::default()),
+        condition: Some(v1::KeyCondition {
+            troubles: Vec::new(),
+            activity: Some(v1::KeyActivity { standbys, ..Default::default() }),
+        }),
         ..v1::Key::default()
     };
-    let keys = [key(1, "val", "active"), key(2, "stopped", "frozen")];
-    let keys = keys.iter().map(|key| KeyStatus::of(key, &view.signers)).collect::<Result<_, _>>();
+    let keys = [key(1, "val", "active", vec!["beta".into()]), key(2, "stopped", "frozen", Vec::new())];
+    let keys = keys.iter().map(KeyStatus::of).collect::<Result<_, _>>();
     view.keys = Some(keys.unwrap());
     let text = render(&view);
     let table: Vec<&str> = text.lines().skip_while(|line| !line.starts_with("KEY NAME")).collect();
@@ -239,12 +230,9 @@ fn the_problems_of_every_node_and_signer_are_shown() {
     let second = reports[1].status.as_mut().unwrap();
     (second.admitted, second.last_log_index, second.applied_index) = (Some(false), 12, 11);
     second.certificate_problem = "half copied".into();
-    let certificate = |owner: &str, expires_at| v1::CertificateStatus { owner: owner.into(), expires_at };
-    second.certificates = vec![certificate("node", i64::MAX), certificate("authority", 5)];
     let text = shown(reports).split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "2 127.0.0.1:2 yes follower, not admitted yet 3 12 11",
-        "node 2: the certificate of the CA has expired",
         "node 2: new certificates not used: half copied",
         "signer beta: second",
     ] {
@@ -274,48 +262,11 @@ fn troubled(kind: &str, severity: &str) -> v1::KeyCondition {
 }
 
 #[test]
-fn a_standby_is_ready_only_if_nothing_is_missing() {
-    let standbys = |change: fn(&mut v1::Key, &mut v1::SignerStatus)| {
-        let serves = |key| v1::KeyHealth {
-            key_id: vec![key; 32],
-            fit: true,
-            node_connected: true,
-            ..Default::default()
-        };
-        let signer = |name: &str| v1::SignerStatus {
-            signer: name.into(),
-            keys: vec![serves(2), serves(1)],
-            ..v1::SignerStatus::default()
-        };
-        let (mut key, mut beta) = (held_key("val"), signer("beta"));
-        change(&mut key, &mut beta);
-        let signers =
-            [signer("alpha"), beta, signer("unregistered")].map(|signer| read_signer(&signer).unwrap());
-        KeyStatus::of(&key, &signers).unwrap().standbys
-    };
-    assert_eq!(standbys(|_, _| {}), ["beta"]);
-    assert_eq!(standbys(|_, beta| beta.keys[0].fit = false), ["beta"], "that is another key");
-    let changes: [fn(&mut v1::Key, &mut v1::SignerStatus); 8] = [
-        |_, beta| beta.keys[1].fit = false,
-        |_, beta| beta.keys[1].node_connected = false,
-        |_, beta| beta.keys.truncate(1),
-        |_, beta| beta.problems.push("enrolled in another cluster".into()),
-        |_, beta| beta.signer = "gamma".into(),
-        |key, _| key.shared = true,
-        |key, _| key.state = "quarantined".into(),
-        |key, _| key.condition = Some(troubled("no_standby", "warning")),
-    ];
-    for (number, change) in changes.into_iter().enumerate() {
-        assert_eq!(standbys(change), [""; 0], "change {number}");
-    }
-}
-
-#[test]
 fn a_long_list_of_keys_hides_none_that_cannot_sign() {
     let mut wire: Vec<v1::Key> = (0..23).map(|number| held_key(&format!("k{number}"))).collect();
     wire[21].condition = Some(troubled("holder_gone", "critical"));
     wire[22].state = "frozen".into();
-    let all: Vec<_> = wire.iter().map(|key| KeyStatus::of(key, &[]).unwrap()).collect();
+    let all: Vec<_> = wire.iter().map(|key| KeyStatus::of(key).unwrap()).collect();
     let text = keys::render(Some(&all), false);
     let first: Vec<_> = text.lines().skip(1).take(3).map(|line| line.split(' ').next().unwrap()).collect();
     assert_eq!(first, ["k21", "k22", "k0"]);

@@ -47,7 +47,7 @@ where
     let Some(attested) = ethereum_record_from_wire(key)?.attestation else { return Ok(false) };
     for count in [RECORDS, RECORDS_MAX] {
         let newest = read(count).await?;
-        // The records of nodes with an earlier release cannot be read here.
+        // If a record cannot be read, nothing shows a raise, and the key stays frozen.
         let decided =
             |record| stored_record_from_wire(record).map(|it| (it.record.command.action, it.record.verdict));
         let Ok(trail) = newest.iter().map(decided).collect::<Result<Vec<_>, _>>() else { return Ok(false) };

@@ -129,8 +129,8 @@ fn request(args: &KeyLiftArgs, key: &v1::Key, attestation: String) -> v1::LiftQu
     }
 }
 
-/// Refuses a statement that is for another cluster. The approval rules check this too, but a guard node of an older
-/// release ignores the ID.
+/// Refuses a statement that is for another cluster. The approval rules check this too, but only after the operator
+/// has confirmed the command, and once for each key.
 pub(super) async fn check_cluster(client: &OperatorClient, named: Option<ClusterId>) -> Result<(), CliError> {
     let Some(named) = named else { return Ok(()) };
     let answered = interlock_proto::cluster_id(&client.members().await?.cluster_id)?;

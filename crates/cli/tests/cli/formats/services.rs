@@ -46,7 +46,6 @@ impl Services {
         let start = format!("node start --config node.toml --log-format json {traces}");
         guard.node = Some(Running::start(&guard.scratch, &start, "node.log"));
         guard.wait_for_leader();
-        guard.json("cluster raise-rules --newest --wait 60");
 
         write_inputs(&guard.scratch);
         let signers = [start_ethereum(&guard, &traces), start_cometbft(&guard, &traces)];

@@ -86,7 +86,7 @@ impl World {
             scratch: Scratch::new(),
         };
         world.write_files();
-        assert_eq!(world.scratch.run("node format --newest-rules --config node-0.toml").code, 0);
+        assert_eq!(world.scratch.run("node format --config node-0.toml").code, 0);
         world.start_cluster();
 
         for key in 0..KEYS {

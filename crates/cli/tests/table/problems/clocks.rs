@@ -138,7 +138,6 @@ fn another_program_fills_the_disk() {
 fn a_fork_comes_near() {
     let mut world = World::formatted(Kind::Ethereum, 1);
     world.start_nodes();
-    world.raise_rules();
     world.must(&add_mainnet_key(mainnet_epoch_in(0)));
     for node in &world.chain.beacon_nodes {
         node.view.lock().root = format!("0x{}", mainnet_root().trim_start_matches("0x"));

@@ -15,7 +15,6 @@ fn guard_nodes_fail_one_after_another() {
     let move_to_site = |text| format!("region = 'far'\n{text}");
     world.edit("guard-3/node.toml", move_to_site);
     world.start_nodes();
-    world.raise_rules();
     world.add_key();
     world.install(BETA, "");
     world.edit("beta/signer.toml", move_to_site);

@@ -26,11 +26,6 @@ fn keys_were_added_under_old_rules() {
     world.start_nodes();
     world.ends(&[Problem::NoKeys], |world| world.add_key());
 
-    // Rule version 8 refuses the second key.
-    while world.json("cluster raise-rules --wait 60")["rules"].as_u64().unwrap() < 7 {}
-    world.raises(&[Problem::TwoProtocols], |world| drop(world.must(&add("twin", Kind::LocalApi))));
-    world.ends(&[Problem::OldRules], |world| world.raise_rules());
-
     world.must(&add("baker", Kind::Tezos));
     world.raises(&[Problem::OldDefaults], |world| {
         let old_default = Policy::default().max_jump_heights;

@@ -39,13 +39,8 @@ impl World {
     fn with_key(kind: Kind, node_count: u64) -> Self {
         let mut world = Self::formatted(kind, node_count);
         world.start_nodes();
-        world.raise_rules();
         world.add_key();
         world
-    }
-
-    fn raise_rules(&self) {
-        self.must("cluster raise-rules --newest --wait 60");
     }
 
     fn add_machine(&mut self, index: usize) {
