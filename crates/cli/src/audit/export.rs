@@ -1,78 +1,93 @@
-//! `interlock audit export`: writes one of the two trails, and can continue a file.
+//! Writes one of the two trails, and can continue a file.
 
-use super::args::AuditExportArgs;
 use super::export_file::{Checkpoint, LINE_BYTES_MAX, Line};
-use super::require_undamaged;
-use super::source::{Source, unreadable};
+use super::source::Source;
 use super::trail::{Holes, PageError, Trail};
-use crate::error::CliError;
-use crate::operator::wrong_argument;
-use crate::output;
-use interlock_client::OperatorClient;
+use crate::audit::error::{AuditError, unreadable};
+use interlock_command::error::CommandError;
 use interlock_core::events::Link;
 use interlock_node::AuditRecord;
-use interlock_proto::v1;
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
-use std::time::Duration;
 
-/// An export must also work without a quorum.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 const OTHER_TRAIL: &str = "this trail does not continue the file: it is restored, behind, or of another cluster. Use a new file, or another node";
 
-/// The file of `--append`, or else standard output.
-struct Sink<'a> {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TrailKind {
+    /// The audit trail.
+    Records,
+    Events,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Destination<'a> {
+    /// The export continues after the last line of this file.
+    File(&'a Path),
+    Stream(fn(&str) -> Result<(), CommandError>),
+}
+
+enum Sink<'a> {
+    File(AppendedFile<'a>),
+    Stream(fn(&str) -> Result<(), CommandError>),
+}
+
+struct AppendedFile<'a> {
     path: &'a Path,
-    file: Option<File>,
+    file: File,
     /// Where an incomplete last line begins. The first write removes it.
     cut_at: Option<u64>,
 }
 
-pub(super) async fn run(args: &AuditExportArgs) -> Result<(), CliError> {
-    let mut source = Source::open(&args.source)?;
+/// Returns the damage that was found. All that is intact is written.
+pub async fn export(
+    source: &mut Source,
+    kind: TrailKind,
+    destination: Destination<'_>,
+    note: fn(&str),
+) -> Result<Vec<String>, AuditError> {
     source.require_all_keys()?;
-    let mut sink = Sink { path: args.append.as_deref().unwrap_or(Path::new("")), file: None, cut_at: None };
-    let last = if args.append.is_some() { sink.open()? } else { None };
+    let (mut sink, last) = match destination {
+        Destination::File(path) => AppendedFile::open(path).map(|(file, last)| (Sink::File(file), last))?,
+        Destination::Stream(write) => (Sink::Stream(write), None),
+    };
 
-    let damage = match (last, args.events) {
-        (None, false) => records(&mut source, None, &mut sink).await?,
-        (Some(Line::Record(last)), false) => records(&mut source, Some(last.record), &mut sink).await?,
-        (None, true) => events(&mut source, Link::start(), &mut sink).await?,
-        (Some(Line::Event { after: end, .. } | Line::Checkpoint(Checkpoint { end, .. })), true) => {
-            events(&mut source, end, &mut sink).await?
+    let damage = match (last, kind) {
+        (None, TrailKind::Records) => records(source, None, &mut sink, note).await?,
+        (Some(Line::Record(last)), TrailKind::Records) => {
+            records(source, Some(last.record), &mut sink, note).await?
         }
+        (None, TrailKind::Events) => events(source, Link::start(), &mut sink, note).await?,
+        (
+            Some(Line::Event { after: end, .. } | Line::Checkpoint(Checkpoint { end, .. })),
+            TrailKind::Events,
+        ) => events(source, end, &mut sink, note).await?,
         (Some(_), _) => {
             return Err(
                 sink.error("it has the other trail: use --events with a file of events, and only then")
             );
         }
     };
-    sink.file.as_ref().map_or(Ok(()), File::sync_all).map_err(|error| sink.error(error))?;
-    if let Source::Node { client, .. } = &source {
-        note_export(client, v1::NoteExportRequest::default()).await;
+    if let Sink::File(AppendedFile { path, file, .. }) = &sink {
+        file.sync_all().map_err(|error| cannot_append(path, error))?;
     }
-    require_undamaged(&damage)
-}
-
-pub(crate) async fn note_export(client: &OperatorClient, request: v1::NoteExportRequest) {
-    if !matches!(tokio::time::timeout(NOTE_TIMEOUT, client.note_export(&request)).await, Ok(Ok(()))) {
-        output::note("no leader answers, so the event trail does not show this export");
-    }
+    Ok(damage)
 }
 
 async fn records(
     source: &mut Source,
     last: Option<AuditRecord>,
     sink: &mut Sink<'_>,
-) -> Result<Vec<String>, CliError> {
+    note: fn(&str),
+) -> Result<Vec<String>, AuditError> {
     if let Some(last) = &last {
         match source.page(last.at, None).await?.stored.first() {
             Some(first) if first.record.chain == last.chain || first.before == Some(last.chain) => {}
             Some(first)
                 if first.record.at > last.at && first.record.command.cluster == last.command.cluster =>
             {
-                output::note(&format!(
+                note(&format!(
                     "the records between {} and {} are not on this node",
                     last.at, first.record.at
                 ));
@@ -88,7 +103,12 @@ async fn records(
     reading.await
 }
 
-async fn events(source: &mut Source, last: Link, sink: &mut Sink<'_>) -> Result<Vec<String>, CliError> {
+async fn events(
+    source: &mut Source,
+    last: Link,
+    sink: &mut Sink<'_>,
+    note: fn(&str),
+) -> Result<Vec<String>, AuditError> {
     let trail = Trail::open(source).await?;
     let trail = trail.ok_or_else(|| unreadable("no guard node answers with an event trail"))?;
     let (outline, mut holes) = (&trail.view.outline, Holes::default());
@@ -116,41 +136,53 @@ async fn events(source: &mut Source, last: Link, sink: &mut Sink<'_>) -> Result<
         until_ms: trail.until_ms,
         pending: trail.view.pending.clone(),
     })])?;
-    holes.texts(PageError::Absent).iter().for_each(|text| output::note(text));
+    holes.texts(PageError::Absent).iter().for_each(|text| note(text));
     Ok(holes.texts(PageError::Damaged))
 }
 
+fn cannot_append(path: &Path, problem: impl Display) -> AuditError {
+    AuditError::Append { path: path.to_owned(), problem: problem.to_string() }
+}
+
 impl Sink<'_> {
-    fn error(&self, problem: impl ToString) -> CliError {
-        wrong_argument("--append", &self.path.display().to_string(), problem.to_string())
+    fn error(&self, problem: &str) -> AuditError {
+        match self {
+            Self::File(file) => cannot_append(file.path, problem),
+            Self::Stream(_) => unreadable(problem),
+        }
     }
 
-    /// Returns the last whole line.
-    fn open(&mut self) -> Result<Option<Line>, CliError> {
-        let mut file = File::options()
-            .read(true)
-            .append(true)
-            .create(true)
-            .open(self.path)
-            .map_err(|it| self.error(it))?;
-        file.try_lock().map_err(|_| self.error("another export writes to it: wait for its end"))?;
-        let (start, tail) = read_tail(&mut file).map_err(|error| self.error(error))?;
-        self.file = Some(file);
+    fn write(&mut self, lines: impl IntoIterator<Item = Line>) -> Result<(), AuditError> {
+        let text: String = lines.into_iter().map(|line| line.render()).collect();
+        match self {
+            Self::File(file) => file.write(&text).map_err(|error| cannot_append(file.path, error)),
+            Self::Stream(write) => Ok(write(&text)?),
+        }
+    }
+}
+
+impl<'a> AppendedFile<'a> {
+    /// Also returns the last whole line.
+    fn open(path: &'a Path) -> Result<(Self, Option<Line>), AuditError> {
+        let failed = |error| cannot_append(path, error);
+        let mut file = File::options().read(true).append(true).create(true).open(path).map_err(failed)?;
+        file.try_lock().map_err(|_| cannot_append(path, "another export writes to it: wait for its end"))?;
+        let (start, tail) = read_tail(&mut file).map_err(failed)?;
         if tail.is_empty() {
-            return Ok(None);
+            return Ok((Self { path, file, cut_at: None }, None));
         }
 
         let whole = tail.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        self.cut_at = Some(start + whole as u64);
         let last = tail[..whole].trim_ascii().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        Line::parse(last, &|| format!("{}, last line", self.path.display())).map(Some)
+        let last = Line::parse(last, &|| format!("{}, last line", path.display()))?;
+        Ok((Self { path, file, cut_at: Some(start + whole as u64) }, Some(last)))
     }
 
-    fn write(&mut self, lines: impl IntoIterator<Item = Line>) -> Result<(), CliError> {
-        let text: String = lines.into_iter().map(|line| line.render()).collect();
-        let Some(file) = &mut self.file else { return output::data(&text) };
-        let cut = self.cut_at.take().map_or(Ok(()), |length| file.set_len(length));
-        cut.and_then(|()| file.write_all(text.as_bytes())).map_err(|error| self.error(error))
+    fn write(&mut self, text: &str) -> std::io::Result<()> {
+        if let Some(length) = self.cut_at.take() {
+            self.file.set_len(length)?;
+        }
+        self.file.write_all(text.as_bytes())
     }
 }
 

@@ -1,9 +1,8 @@
 //! The lines of an export. The chain covers the field `encoded`. The other fields are for people, and follow from it.
 
-use super::source::unreadable;
-use super::{RecordView, broken};
-use crate::error::CliError;
-use crate::output::{self, json_line};
+use crate::audit::error::{AuditError, broken, unreadable};
+use crate::audit::views::RecordView;
+use interlock_command::output::json_line;
 use interlock_core::events::{self, Event, Link};
 use interlock_core::{AuditChain, LogPosition};
 use interlock_node::{
@@ -16,24 +15,24 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
 /// The longest line is a checkpoint, with a few kB for each key.
-pub(super) const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+pub(crate) const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Another release may describe the same record in other words.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-pub(super) enum Line {
+pub(crate) enum Line {
     Record(Box<StoredRecord>),
     Event { before: Link, after: Link, event: Box<Event> },
     Checkpoint(Checkpoint),
 }
 
 /// The last line of each export of events.
-pub(super) struct Checkpoint {
-    pub(super) end: Link,
+pub(crate) struct Checkpoint {
+    pub(crate) end: Link,
     /// If the cluster is older than its event trail: when that began.
-    pub(super) from_ms: Option<u64>,
-    pub(super) until_ms: u64,
+    pub(crate) from_ms: Option<u64>,
+    pub(crate) until_ms: u64,
     /// See [`events::TrailView::pending`]. A later checkpoint replaces them.
-    pub(super) pending: Vec<Event>,
+    pub(crate) pending: Vec<Event>,
 }
 
 #[derive(Serialize)]
@@ -54,7 +53,7 @@ struct Fields {
 }
 
 impl Line {
-    pub(super) fn render(&self) -> String {
+    pub(crate) fn render(&self) -> String {
         match self {
             Self::Record(stored) => {
                 let wire = stored_record_to_wire(stored);
@@ -88,7 +87,7 @@ impl Line {
     }
 
     /// `place` names the line in an error.
-    pub(super) fn parse(line: &[u8], place: &dyn Fn() -> String) -> Result<Self, CliError> {
+    pub(crate) fn parse(line: &[u8], place: &dyn Fn() -> String) -> Result<Self, AuditError> {
         let wrong = |problem: &str| unreadable(format!("{}: {problem}", place()));
         let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
         let fields: Fields = serde_json::from_slice(line)
@@ -100,7 +99,12 @@ impl Line {
     }
 
     /// Compares the fields for people in `text` with what the digest covers.
-    fn check_fields(&self, text: &[u8], place: &dyn Fn() -> String) -> Result<(), CliError> {
+    fn check_fields(
+        &self,
+        text: &[u8],
+        place: &dyn Fn() -> String,
+        note: fn(&str),
+    ) -> Result<(), AuditError> {
         let rendered = self.render();
         if rendered.as_bytes() == text {
             return Ok(());
@@ -119,7 +123,7 @@ impl Line {
             if is_same_release || name != "summary" {
                 return Err(broken(&problem));
             }
-            output::note(&format!("{problem}; it was edited, or another release has other words for it"));
+            note(&format!("{problem}; it was edited, or another release has other words for it"));
         }
         Ok(())
     }
@@ -191,7 +195,7 @@ impl Overlap {
 
 /// Gives each line to `take`, with whether events are missing before it. Fails at a line that contradicts itself, or
 /// the one before.
-pub(super) fn read(path: &Path, mut take: impl FnMut(Line, bool)) -> Result<(), CliError> {
+pub(crate) fn read(path: &Path, note: fn(&str), mut take: impl FnMut(Line, bool)) -> Result<(), AuditError> {
     let failed = |error| unreadable(format!("{}: {error}", path.display()));
     let mut file = BufReader::new(std::fs::File::open(path).map_err(failed)?);
     let (mut bytes, mut last) = (Vec::new(), Link::start());
@@ -208,7 +212,7 @@ pub(super) fn read(path: &Path, mut take: impl FnMut(Line, bool)) -> Result<(), 
         let place = || format!("{}, line {number}", path.display());
         let contradiction = || broken(&format!("{} does not follow from the line before", place()));
         let line = Line::parse(&bytes, &place)?;
-        line.check_fields(&bytes, &place)?;
+        line.check_fields(&bytes, &place, note)?;
         if overlap.add(&line).ok_or_else(contradiction)? {
             continue;
         }

@@ -1,46 +1,37 @@
-//! The source of the records for `interlock audit`: a guard node, or a data directory on this machine.
+//! The source of the records: a guard node, or a data directory on this machine.
 
-use crate::audit::args::AuditSourceArgs;
-use crate::error::{CliError, codes};
-use crate::operator::connect;
+use crate::audit::error::{AuditError, unreadable};
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
 use interlock_disk::RealDisk;
 use interlock_node::{AuditReader, EventPages, StoredRecord, stored_record_from_wire, stored_record_to_wire};
 use interlock_proto::v1;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 /// Records in one request.
 const PAGE_RECORDS: u32 = 1000;
 /// A place before the first possible record.
-pub(crate) const BEGINNING: LogPosition = LogPosition { log_index: 0, item: 0 };
+pub const BEGINNING: LogPosition = LogPosition { log_index: 0, item: 0 };
 
 /// Some records, in order.
-pub(crate) struct Page {
-    pub(crate) records: Vec<v1::AuditRecord>,
+pub struct Page {
+    pub records: Vec<v1::AuditRecord>,
     /// The same records, in the form that a check of the chain needs.
-    pub(crate) stored: Vec<StoredRecord>,
-    pub(crate) next: LogPosition,
-    pub(crate) end: bool,
-    pub(crate) damage: Vec<String>,
+    pub stored: Vec<StoredRecord>,
+    pub next: LogPosition,
+    pub end: bool,
+    pub damage: Vec<String>,
 }
 
-pub(crate) enum Source {
+pub enum Source {
     Node { client: OperatorClient, id: Option<u64> },
     Directory(AuditReader, Arc<EventPages>),
 }
 
-pub(super) fn unreadable(error: impl std::fmt::Display) -> CliError {
-    CliError::new(&codes::AUDIT_UNREADABLE, format!("cannot read the audit trail: {error}"))
-}
-
 impl Source {
-    pub(crate) fn open(args: &AuditSourceArgs) -> Result<Self, CliError> {
-        let Some(directory) = &args.data_dir else {
-            let client = connect(&args.operator)?;
-            return Ok(Self::Node { client, id: args.node });
-        };
+    pub fn of_directory(directory: &Path) -> Result<Self, AuditError> {
         let pages = Arc::new(EventPages::new(Arc::new(RealDisk), directory));
         Ok(Self::Directory(interlock_node::open_audit(directory).map_err(unreadable)?, pages))
     }
@@ -58,11 +49,9 @@ impl Source {
     }
 
     /// A chain of digests can be checked only with the records of all keys.
-    pub(crate) fn require_all_keys(&self) -> Result<(), CliError> {
+    pub(crate) fn require_all_keys(&self) -> Result<(), AuditError> {
         if self.is_limited() {
-            let problem =
-                "this needs the trail of all keys, but the certificate is limited to the keys of a team";
-            return Err(CliError::new(&codes::NOT_PERMITTED, problem));
+            return Err(AuditError::LimitedCertificate);
         }
         Ok(())
     }
@@ -70,8 +59,8 @@ impl Source {
     /// Gives each page to `take`, in order. Returns the damage that was found.
     pub(crate) async fn read_all(
         &mut self,
-        take: impl FnMut(Page) -> Result<(), CliError>,
-    ) -> Result<Vec<String>, CliError> {
+        take: impl FnMut(Page) -> Result<(), AuditError>,
+    ) -> Result<Vec<String>, AuditError> {
         self.read(0..u64::MAX, take).await
     }
 
@@ -79,8 +68,8 @@ impl Source {
     pub(crate) async fn read(
         &mut self,
         indexes: Range<u64>,
-        mut take: impl FnMut(Page) -> Result<(), CliError>,
-    ) -> Result<Vec<String>, CliError> {
+        mut take: impl FnMut(Page) -> Result<(), AuditError>,
+    ) -> Result<Vec<String>, AuditError> {
         self.require_all_keys()?;
         let (mut next, mut damage) = (Some(LogPosition { log_index: indexes.start, item: 0 }), Vec::new());
         while let Some(from) = next {
@@ -93,7 +82,7 @@ impl Source {
     }
 
     /// Returns the records from a place on. All pages come from the same node as the first one.
-    pub(crate) async fn page(&mut self, from: LogPosition, key: Option<KeyId>) -> Result<Page, CliError> {
+    pub async fn page(&mut self, from: LogPosition, key: Option<KeyId>) -> Result<Page, AuditError> {
         match self {
             Self::Node { client, id } => {
                 let request = v1::AuditPageRequest {
@@ -106,7 +95,7 @@ impl Source {
                 *id = Some(answered);
                 let stored = page.records.iter().map(stored_record_from_wire).collect::<Result<_, _>>();
                 Ok(Page {
-                    stored: stored.map_err(CliError::answer)?,
+                    stored: stored.map_err(|error| AuditError::Answer(error.to_string()))?,
                     records: page.records,
                     next: LogPosition { log_index: page.next_log_index, item: page.next_item },
                     end: page.end,

@@ -1,10 +1,9 @@
 //! Reads the event trail of a cluster or of a data directory. The head proves each page, whichever node gives it.
 
-use super::report::nodes;
 use super::source::Source;
-use super::{now_ms, time_of};
-use crate::error::CliError;
-use interlock_client::OperatorClient;
+use crate::audit::error::AuditError;
+use crate::audit::times::{now_ms, time_of};
+use interlock_client::{NodeReport, OperatorClient};
 use interlock_core::events::{self, Event, Link, Outline, Page, TrailView};
 use interlock_node::EventPages;
 use std::collections::BTreeMap;
@@ -15,12 +14,12 @@ use std::time::Duration;
 const CATCH_UP_TRIES: usize = 10;
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) struct Trail {
-    pub(super) view: TrailView,
+pub(crate) struct Trail {
+    pub(crate) view: TrailView,
     /// The view has all events from before this time.
-    pub(super) until_ms: u64,
+    pub(crate) until_ms: u64,
     /// The other guard nodes, with their heads if they answer.
-    pub(super) others: BTreeMap<u64, Option<Outline>>,
+    pub(crate) others: BTreeMap<u64, Option<Outline>>,
     pages: Pages,
 }
 
@@ -30,7 +29,7 @@ enum Pages {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
-pub(super) enum PageError {
+pub(crate) enum PageError {
     #[display("not in this event trail")]
     Absent,
     #[display("damaged")]
@@ -39,7 +38,7 @@ pub(super) enum PageError {
 
 impl Trail {
     /// Also chooses the node of the source. `None`: the cluster has no event trail.
-    pub(super) async fn open(source: &mut Source) -> Result<Option<Self>, CliError> {
+    pub(crate) async fn open(source: &mut Source) -> Result<Option<Self>, AuditError> {
         match source {
             Source::Node { client, id } => Self::of_cluster(client, id).await,
             Source::Directory(_, pages) => Ok(pages.read_view().map(|view| Self {
@@ -51,11 +50,14 @@ impl Trail {
         }
     }
 
-    async fn of_cluster(client: &OperatorClient, chosen: &mut Option<u64>) -> Result<Option<Self>, CliError> {
+    async fn of_cluster(
+        client: &OperatorClient,
+        chosen: &mut Option<u64>,
+    ) -> Result<Option<Self>, AuditError> {
         let asked_ms = now_ms();
         let (mut others, mut leader) = (BTreeMap::new(), None);
-        for (id, status) in nodes(client).await {
-            let head = if status.is_some() { head_of(client, id).await.unwrap_or(None) } else { None };
+        for NodeReport { node_id: id, status, .. } in client.node_status().await {
+            let head = if status.is_ok() { head_of(client, id).await.unwrap_or(None) } else { None };
             if let Some((view, true)) = &head {
                 leader = Some((id, view.outline.log_indexes.end));
             }
@@ -87,7 +89,7 @@ impl Trail {
     }
 
     /// A page as the source itself has it.
-    pub(super) async fn own_page(&self, index: usize) -> Result<Vec<(Link, Event)>, PageError> {
+    pub(crate) async fn own_page(&self, index: usize) -> Result<Vec<(Link, Event)>, PageError> {
         let outline = &self.view.outline;
         match &self.pages {
             Pages::Node(client, id) => page_of(client, *id, outline, index).await,
@@ -98,7 +100,7 @@ impl Trail {
     }
 
     /// A page from any node.
-    pub(super) async fn page(&self, index: usize) -> Result<Vec<(Link, Event)>, PageError> {
+    pub(crate) async fn page(&self, index: usize) -> Result<Vec<(Link, Event)>, PageError> {
         let mut page = self.own_page(index).await;
         // A node that is behind would give a limited certificate only the start of the page.
         let has_page = |head: &Outline| index < head.full.len();
@@ -111,7 +113,7 @@ impl Trail {
     }
 
     /// Whether another node has the same chain up to this link. `None`: unknown.
-    pub(super) async fn agrees(&self, id: u64, link: Link) -> Option<bool> {
+    pub(crate) async fn agrees(&self, id: u64, link: Link) -> Option<bool> {
         let (outline, Pages::Node(client, _)) = (self.others.get(&id)?.as_ref()?, &self.pages) else {
             return None;
         };
@@ -126,10 +128,10 @@ impl Trail {
 }
 
 /// The newest result of `judge`, which gets the events backwards until a page is missing.
-pub(crate) async fn newest_event<T>(
+pub async fn newest_event<T>(
     client: &OperatorClient,
     judge: impl Fn(&Event) -> Option<T>,
-) -> Result<Option<T>, CliError> {
+) -> Result<Option<T>, AuditError> {
     let Some(trail) = Trail::of_cluster(client, &mut None).await? else { return Ok(None) };
     for (index, _) in trail.view.outline.labels().rev() {
         let Ok(events) = trail.page(index).await else { break };
@@ -142,7 +144,7 @@ pub(crate) async fn newest_event<T>(
 
 /// The pages that cannot be read. Neighbors are joined.
 #[derive(Default)]
-pub(super) struct Holes(Vec<Hole>);
+pub(crate) struct Holes(Vec<Hole>);
 
 struct Hole {
     error: PageError,
@@ -152,7 +154,7 @@ struct Hole {
 }
 
 impl Holes {
-    pub(super) fn add(&mut self, outline: &Outline, index: usize, error: PageError) {
+    pub(crate) fn add(&mut self, outline: &Outline, index: usize, error: PageError) {
         let label = outline.full.get(index).unwrap_or(&outline.open);
         let before = self.0.pop_if(|hole| hole.error == error && hole.last_index + 1 == index);
         let (from_ms, to_ms) = before.map_or((u64::MAX, 0), |hole| (hole.from_ms, hole.to_ms));
@@ -164,7 +166,7 @@ impl Holes {
         });
     }
 
-    pub(super) fn texts(&self, of: PageError) -> Vec<String> {
+    pub(crate) fn texts(&self, of: PageError) -> Vec<String> {
         let text = |hole: &Hole| {
             format!("events from {} to {} are {of}", time_of(hole.from_ms), time_of(hole.to_ms))
         };
@@ -173,11 +175,11 @@ impl Holes {
 }
 
 /// Also returns whether a majority has confirmed the head.
-async fn head_of(client: &OperatorClient, id: u64) -> Result<Option<(TrailView, bool)>, CliError> {
+async fn head_of(client: &OperatorClient, id: u64) -> Result<Option<(TrailView, bool)>, AuditError> {
     let answer = client.event_trail(id, None).await?;
     let Some(bytes) = answer.encoded else { return Ok(None) };
     let view = events::from_bytes(&bytes)
-        .ok_or_else(|| CliError::answer("the event trail is from a later release"))?;
+        .ok_or_else(|| AuditError::Answer("the event trail is from a later release".to_owned()))?;
     Ok(Some((view, answer.confirmed)))
 }
 

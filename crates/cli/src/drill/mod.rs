@@ -4,6 +4,7 @@
 
 mod watch;
 
+use crate::audit::report::entry::{DRILL_MARK, DRILL_REASON};
 use crate::error::{CliError, codes};
 use crate::failover::{drain_name, drain_text, epoch_of, handover_text, holder_of, send};
 use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
@@ -22,10 +23,6 @@ const APPROVAL_WAIT: Duration = Duration::from_secs(15);
 /// A validator may have to start, and the node of the old host may have to catch up.
 const VALIDATOR_WAIT: Duration = Duration::from_mins(5);
 
-/// The failovers of a drill have this reason, or end with that mark. The log keeps them, so they must never change.
-pub(crate) const DEFAULT_REASON: &str = "drill";
-pub(crate) const REASON_MARK: &str = " [drill]";
-
 #[derive(Debug, Args)]
 pub(crate) struct DrillArgs {
     /// Name of the key
@@ -37,7 +34,7 @@ pub(crate) struct DrillArgs {
     #[arg(long, value_name = "SIGNER")]
     pub(crate) to: Option<String>,
     /// Reason, for the audit trail
-    #[arg(long, default_value = DEFAULT_REASON)]
+    #[arg(long, default_value = DRILL_REASON)]
     pub(crate) reason: String,
     /// Longest wait for the first approval of each new holder, or for its active validator; 0: no wait. Default: 15,
     /// and 300 for an identity lease
@@ -136,8 +133,8 @@ impl Drill<'_> {
             name: self.args.name.clone(),
             to,
             reason: match self.args.reason.as_str() {
-                DEFAULT_REASON => DEFAULT_REASON.to_owned(),
-                given => format!("{given}{REASON_MARK}"),
+                DRILL_REASON => DRILL_REASON.to_owned(),
+                given => format!("{given}{DRILL_MARK}"),
             },
             expected_epoch: Some(epoch),
             ..Default::default()

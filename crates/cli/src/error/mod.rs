@@ -5,6 +5,7 @@ pub(crate) mod start;
 
 pub(crate) use interlock_command::error::codes;
 
+use crate::audit::error::AuditError;
 use crate::demo::DemoError;
 use crate::pki::PkiError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
@@ -93,6 +94,25 @@ pub enum CliError {
 impl From<ConversionError> for CliError {
     fn from(error: ConversionError) -> Self {
         Self::answer(error)
+    }
+}
+
+impl From<AuditError> for CliError {
+    fn from(error: AuditError) -> Self {
+        let code = match error {
+            AuditError::Unreadable(_) => &codes::AUDIT_UNREADABLE,
+            AuditError::Broken(_) => &codes::AUDIT_BROKEN,
+            AuditError::Incomplete { .. } => &codes::REPORT_INCOMPLETE,
+            AuditError::LimitedCertificate => &codes::NOT_PERMITTED,
+            AuditError::Answer(problem) => return Self::answer(problem),
+            AuditError::Append { path, problem } => {
+                let value = path.display().to_string();
+                return CommandError::Argument { argument: "--append", value, problem }.into();
+            }
+            AuditError::Operator(error) => return error.into(),
+            AuditError::Output(error) => return error.into(),
+        };
+        Self::new(code, error.to_string())
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::chain_view::ChainView;
 use super::placement_view::PlacementView;
+use crate::audit::views::AtView;
 use crate::automation;
 use crate::error::CliError;
 use crate::key::future::future_watermark;
@@ -9,7 +10,7 @@ use crate::output::table;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_command::position::PositionView;
-use interlock_core::{StateName, tezos};
+use interlock_core::StateName;
 use interlock_health::Kind;
 use interlock_messages::tezos as tezos_chain;
 use interlock_proto::freeze_note;
@@ -163,39 +164,6 @@ impl MarkView {
             at: AtView::from(position),
             payload: wire.payload.as_ref().map(hex::encode),
         })
-    }
-}
-
-/// A position of any protocol. The fields have the names of that protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(untagged)]
-pub(crate) enum AtView {
-    Cometbft(PositionView),
-    EthereumBlock { slot: u64 },
-    EthereumAttestation { source_epoch: u64, target_epoch: u64 },
-    Tezos { kind: &'static str, level: u32, round: u32 },
-    Generic { numbers: [u64; 3] },
-}
-
-impl From<interlock_core::Position> for AtView {
-    fn from(position: interlock_core::Position) -> Self {
-        use interlock_core::Position as Any;
-        match position {
-            Any::Cometbft(position) => Self::Cometbft(position.into()),
-            Any::EthereumBlock { slot } => Self::EthereumBlock { slot },
-            Any::EthereumAttestation { source_epoch, target_epoch } => {
-                Self::EthereumAttestation { source_epoch, target_epoch }
-            }
-            Any::Tezos(tezos::Position { kind, level, round }) => {
-                let kind = match kind {
-                    tezos::Kind::Block => "block",
-                    tezos::Kind::Preattestation => "preattestation",
-                    tezos::Kind::Attestation => "attestation",
-                };
-                Self::Tezos { kind, level, round }
-            }
-            Any::Generic(numbers) => Self::Generic { numbers },
-        }
     }
 }
 

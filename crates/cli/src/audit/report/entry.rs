@@ -1,7 +1,6 @@
 //! What a report says about one record: who changed what, which signer got a lease, and which double sign was refused.
 //! Pure.
 
-use crate::drill::{DEFAULT_REASON, REASON_MARK};
 use interlock_core::events::{Event, Fact, is_race};
 use interlock_core::witness::{REASON_PREFIX, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
@@ -11,6 +10,9 @@ use serde::Serialize;
 
 /// The reasons of guard nodes begin with this. The log of the cluster contains them, so this must never change.
 const AUTOMATIC: &str = "automatic";
+/// The failovers of a drill have this reason, or end with that mark. The log keeps them, so they must never change.
+pub const DRILL_REASON: &str = "drill";
+pub const DRILL_MARK: &str = " [drill]";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Entry {
@@ -133,10 +135,10 @@ fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> 
         return Move { cause: MoveCause::Free, from, to, epoch, by: None, reason: None, fenced: None };
     };
     let (by, text) = split_author(reason);
-    let (cause, text) = match text.strip_suffix(REASON_MARK) {
+    let (cause, text) = match text.strip_suffix(DRILL_MARK) {
         _ if by.as_deref() == Some(AUTOMATIC) => (MoveCause::Automatic, text),
         Some(given) => (MoveCause::Drill, given.to_owned()),
-        None if text == DEFAULT_REASON => (MoveCause::Drill, text),
+        None if text == DRILL_REASON => (MoveCause::Drill, text),
         None => (MoveCause::Operator, text),
     };
     let fenced = match grounds {

@@ -1,8 +1,6 @@
 //! The period of a report, and its times as operators write them.
 
-use crate::audit::time_of;
-use crate::error::CliError;
-use crate::operator::wrong_argument;
+use crate::audit::times::time_of;
 use interlock_core::events::DAY_MS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -12,9 +10,24 @@ const DATE_SHAPE: &str = "0000-00-00";
 
 /// From `from_ms` to just before `to_ms`, in ms since 1970.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Period {
+pub struct Period {
     pub(super) from_ms: u64,
     pub(super) to_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PeriodError {
+    Start(TimeError),
+    End(TimeError),
+    EndsBeforeStart { from_ms: u64 },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TimeError {
+    #[error("this is no time with a time zone")]
+    Unreadable,
+    #[error("this is before 1970")]
+    Before1970,
 }
 
 impl Period {
@@ -25,25 +38,20 @@ impl Period {
     }
 
     /// Parses both ends. A date means its start in UTC. At the end of the period, the whole day is included.
-    pub(super) fn parse(from: &str, to: &str) -> Result<Self, CliError> {
-        let from_ms = parse_time_ms("--from", from)?;
-        let to_ms = parse_time_ms("--to", to)? + if is_date(to) { DAY_MS } else { 0 };
+    pub fn parse(from: &str, to: &str) -> Result<Self, PeriodError> {
+        let from_ms = parse_time_ms(from).map_err(PeriodError::Start)?;
+        let to_ms = parse_time_ms(to).map_err(PeriodError::End)? + if is_date(to) { DAY_MS } else { 0 };
         if to_ms <= from_ms {
-            let problem = format!(
-                "the period ends before it starts ({}); give a --to that is later than --from",
-                rfc3339(from_ms)
-            );
-            return Err(wrong_argument("--to", to, problem));
+            return Err(PeriodError::EndsBeforeStart { from_ms });
         }
         Ok(Self { from_ms, to_ms })
     }
 
     /// Parses `2026-12`.
-    pub(super) fn of_month(text: &str) -> Result<Self, CliError> {
-        let wrong = || wrong_argument("--month", text, "give a month such as 2026-12");
-        let first = OffsetDateTime::parse(&format!("{text}-01T00:00:00Z"), &Rfc3339).map_err(|_| wrong())?;
+    pub fn of_month(text: &str) -> Option<Self> {
+        let first = OffsetDateTime::parse(&format!("{text}-01T00:00:00Z"), &Rfc3339).ok()?;
         let last = first.month().length(first.year());
-        Self::parse(&format!("{text}-01"), &format!("{text}-{last}")).map_err(|_| wrong())
+        Self::parse(&format!("{text}-01"), &format!("{text}-{last}")).ok()
     }
 
     pub(super) fn range(&self) -> std::ops::Range<u64> {
@@ -59,19 +67,14 @@ fn is_date(text: &str) -> bool {
     text.replace(|character: char| character.is_ascii_digit(), "0") == DATE_SHAPE
 }
 
-fn parse_time_ms(argument: &'static str, text: &str) -> Result<u64, CliError> {
+fn parse_time_ms(text: &str) -> Result<u64, TimeError> {
     let whole = if is_date(text) { format!("{text}T00:00:00Z") } else { text.to_owned() };
-    let wrong = |problem: &str| {
-        let remedy = "give a date such as 2026-12-31, or a time such as 2026-12-31T18:00:00Z";
-        wrong_argument(argument, text, format!("{problem}; {remedy}"))
-    };
-    let at =
-        OffsetDateTime::parse(&whole, &Rfc3339).map_err(|_| wrong("this is no time with a time zone"))?;
-    u64::try_from(at.unix_timestamp_nanos() / 1_000_000).map_err(|_| wrong("this is before 1970"))
+    let at = OffsetDateTime::parse(&whole, &Rfc3339).map_err(|_| TimeError::Unreadable)?;
+    u64::try_from(at.unix_timestamp_nanos() / 1_000_000).map_err(|_| TimeError::Before1970)
 }
 
 /// Formats a time as `2026-11-24T05:38:07.123Z`. A time outside the calendar is shown as its number.
-pub(super) fn rfc3339(ms: u64) -> String {
+pub fn rfc3339(ms: u64) -> String {
     time_of(ms).replacen(' ', "T", 1)
 }
 
@@ -94,7 +97,7 @@ mod tests {
             );
         }
         for wrong in ["2026-13", "12", "2026-12-01", "1969-12"] {
-            Period::of_month(wrong).unwrap_err();
+            assert_eq!(Period::of_month(wrong), None);
         }
     }
 
@@ -114,17 +117,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_period_is_refused_with_the_cause_and_the_remedy() {
-        let refused = |from, to| Period::parse(from, to).unwrap_err().to_string();
-        let reversed = refused("2026-10-02", "2026-10-01");
-        assert!(reversed.starts_with("--to \"2026-10-01\": the period ends before it starts"), "{reversed}");
-        assert!(reversed.contains("give a --to that is later"), "{reversed}");
-        let empty = refused("2026-10-02T00:00:00Z", "2026-10-02T00:00:00Z");
-        assert!(empty.contains("the period ends before it starts"), "{empty}");
-        for wrong in ["yesterday", "2026-13-01", "2026-10-01T00:00:00", "2026-02-30", "1", ""] {
-            let wrong = refused(wrong, "2026-10-01");
-            assert!(wrong.starts_with("--from ") && wrong.contains("such as 2026-12-31"), "{wrong}");
+    fn what_is_no_period_is_refused_with_the_cause() {
+        let refused = |from, to| Period::parse(from, to).unwrap_err();
+        for (from, to) in [("2026-10-02", "2026-10-01"), ("2026-10-02T00:00:00Z", "2026-10-02T00:00:00Z")] {
+            assert!(matches!(refused(from, to), PeriodError::EndsBeforeStart { .. }), "{from} to {to}");
         }
-        assert!(refused("1969-01-01", "2026-10-01").contains("before 1970"));
+        for wrong in ["yesterday", "2026-13-01", "2026-10-01T00:00:00", "2026-02-30", "1", ""] {
+            assert_eq!(refused(wrong, "2026-10-01"), PeriodError::Start(TimeError::Unreadable));
+            assert_eq!(refused("2026-10-01", wrong), PeriodError::End(TimeError::Unreadable));
+        }
+        assert_eq!(refused("1969-01-01", "2026-10-01"), PeriodError::Start(TimeError::Before1970));
     }
 }

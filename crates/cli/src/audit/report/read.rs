@@ -3,11 +3,11 @@
 use super::collect::{Collected, Collector, End};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
+use crate::audit::error::AuditError;
 use crate::audit::export_file::{self, Line};
-use crate::audit::now_ms;
 use crate::audit::source::{Page, Source};
+use crate::audit::times::now_ms;
 use crate::audit::trail::{Holes, PageError, Trail};
-use crate::error::CliError;
 use interlock_core::events::{Event, Fact, HOUR_MS};
 use std::path::Path;
 
@@ -25,14 +25,14 @@ pub(super) async fn of_source(
     source: &mut Source,
     collector: Collector,
     period: Period,
-) -> Result<Reading, CliError> {
+) -> Result<Reading, AuditError> {
     match Trail::open(source).await? {
         Some(trail) => of_events(source, &trail, collector, period).await,
         None => of_records(source, collector).await,
     }
 }
 
-fn add_page(collector: &mut Collector) -> impl FnMut(Page) -> Result<(), CliError> {
+fn add_page(collector: &mut Collector) -> impl FnMut(Page) -> Result<(), AuditError> {
     |page| {
         page.stored.into_iter().for_each(|stored| collector.add(stored));
         Ok(())
@@ -40,7 +40,7 @@ fn add_page(collector: &mut Collector) -> impl FnMut(Page) -> Result<(), CliErro
 }
 
 /// A data directory from before rule version 8 has only the audit trail.
-async fn of_records(source: &mut Source, mut collector: Collector) -> Result<Reading, CliError> {
+async fn of_records(source: &mut Source, mut collector: Collector) -> Result<Reading, AuditError> {
     let damage = source.read_all(add_page(&mut collector)).await?;
     let found = collector.finish(End { now_ms: now_ms(), is_current: false });
     Ok(Reading { found, damage, ..Reading::default() })
@@ -51,7 +51,7 @@ async fn of_events(
     trail: &Trail,
     mut collector: Collector,
     period: Period,
-) -> Result<Reading, CliError> {
+) -> Result<Reading, AuditError> {
     let outline = &trail.view.outline;
     let mut damage = Vec::new();
     if let Some(began_ms) = outline.began_ms.filter(|ms| outline.has_earlier_keys && period.from_ms < *ms) {
@@ -121,9 +121,14 @@ async fn read_commands(
     }
 }
 
-pub(super) fn of_file(path: &Path, mut collector: Collector, period: Period) -> Result<Reading, CliError> {
+pub(super) fn of_file(
+    path: &Path,
+    mut collector: Collector,
+    period: Period,
+    note: fn(&str),
+) -> Result<Reading, AuditError> {
     let (mut checkpoint, mut last_ms) = (None, None::<u64>);
-    export_file::read(path, |line, is_after_gap| {
+    export_file::read(path, note, |line, is_after_gap| {
         let ms = match line {
             Line::Record(stored) => return collector.add(*stored),
             Line::Event { after, event, .. } => {

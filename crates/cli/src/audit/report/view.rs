@@ -7,8 +7,8 @@ use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
 use super::uptime::{OUTCOMES, Uptime};
 use super::validators::ValidatorSet;
-use crate::audit::PlaceView;
-use crate::output::{cell, table};
+use crate::audit::views::PlaceView;
+use interlock_command::output::table;
 use serde::Serialize;
 
 /// The table shows so many validators of a set. The other formats have all.
@@ -57,7 +57,7 @@ struct NotRecorded {
 
 /// Programs depend on the JSON names, so they must not change.
 #[derive(Debug, Serialize)]
-pub(super) struct ReportView {
+pub struct ReportView {
     from: String,
     to: String,
     /// Null: the records come from files.
@@ -112,7 +112,8 @@ impl ReportView {
     }
 }
 
-pub(super) fn render(view: &ReportView) -> String {
+/// The tables for people.
+pub fn render(view: &ReportView) -> String {
     let found = &view.found;
     let from = view.node_id.map_or_else(|| "files".to_owned(), |id| format!("guard node {id}"));
     let mut text = format!("Audit report from {} to {}\n", view.from, view.to);
@@ -265,6 +266,11 @@ fn chain(chain: &ChainView) -> String {
         text += &format!("digest at {}.{}: {digest}\n", at.log_index, at.item);
     }
     text + &chain.comparison.to_string()
+}
+
+/// A cell of a table. An unknown value is a dash, never zero.
+fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
 #[cfg(test)]

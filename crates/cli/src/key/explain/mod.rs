@@ -5,8 +5,9 @@
 mod advice;
 pub(crate) mod args;
 
+use crate::audit::views::AtView;
 use crate::error::CliError;
-use crate::key::view::{AtView, KeyView, render_key};
+use crate::key::view::{KeyView, render_key};
 use crate::operator::{connect, read_key};
 use crate::output;
 use crate::signing_history::protocol;
