@@ -1,6 +1,5 @@
 //! `interlock announce`: planned work that must not page.
 
-use crate::audit::time_of;
 use crate::error::CliError;
 use crate::operator::{OperatorArgs, connect, key_name, read_key, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
@@ -10,6 +9,7 @@ use interlock_core::announcement::{BLOCKS_AFTER, BLOCKS_BEFORE, DURATION_MAX_MS}
 use interlock_health::rough_time;
 use interlock_proto::v1;
 use interlock_proto::v1::announce_request::{Change, Subject};
+use interlock_report::time_of;
 use serde::Serialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

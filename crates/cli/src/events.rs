@@ -3,13 +3,14 @@
 //! A log index names the same entry on every node. If the node that sends the events fails, another node continues
 //! after the last event.
 
-use crate::audit::{find_key, time_of};
+use crate::audit::find_key;
 use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, connect};
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use interlock_client::{OperatorClient, OperatorError};
 use interlock_proto::v1::{self, EventKind};
+use interlock_report::time_of;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

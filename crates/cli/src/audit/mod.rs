@@ -1,34 +1,21 @@
 //! `interlock audit`: the requests to the cluster and their results, as one node recorded them.
 
 pub(crate) mod args;
-pub(crate) mod error;
-mod export;
-mod export_file;
-mod period_report;
-pub(crate) mod report;
-pub(crate) mod source;
-mod times;
-mod trail;
-mod verify;
-pub(crate) mod views;
-
-pub(crate) use times::time_of;
-pub(crate) use trail::newest_event;
+mod report;
 
 use crate::error::CliError;
 use crate::operator::{connect, read_key};
 use crate::output::{self, OutputFormat, table};
 use args::{AuditCommand, AuditExportArgs, AuditSourceArgs, AuditTailArgs};
-use error::require_undamaged;
-use export::{Destination, TrailKind};
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
 use interlock_proto::v1;
-use source::{BEGINNING, Source};
+use interlock_report::{
+    BEGINNING, Destination, RecordView, Source, TrailKind, Verification, VerifyView, require_undamaged,
+    time_of,
+};
 use std::path::Path;
 use std::time::Duration;
-use verify::{Verification, VerifyView};
-use views::RecordView;
 
 /// Pause between two requests for new records.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
@@ -40,7 +27,7 @@ pub(crate) async fn run(command: &AuditCommand) -> Result<(), CliError> {
         AuditCommand::Tail(args) => tail(args).await,
         AuditCommand::Verify { source, file, output } => verify(source, file.as_deref(), *output).await,
         AuditCommand::Export(args) => export(args).await,
-        AuditCommand::Report(args) => period_report::run(args).await,
+        AuditCommand::Report(args) => report::run(args).await,
     }
 }
 
@@ -126,7 +113,7 @@ async fn export(args: &AuditExportArgs) -> Result<(), CliError> {
         Some(path) => Destination::File(path),
         None => Destination::Stream(interlock_command::output::data),
     };
-    let damage = export::export(&mut source, kind, destination, output::note).await?;
+    let damage = interlock_report::export(&mut source, kind, destination, output::note).await?;
 
     if let Source::Node { client, .. } = &source {
         note_export(client, v1::NoteExportRequest::default()).await;

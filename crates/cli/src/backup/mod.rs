@@ -4,7 +4,6 @@ mod download;
 mod roster;
 mod series;
 
-use crate::audit::time_of;
 use crate::error::CliError;
 use crate::key::view::KeyView;
 use crate::node;
@@ -17,6 +16,7 @@ use interlock_disk::RealDisk;
 use interlock_node::{BackupFile, EventCoverage, RestorePurpose};
 use interlock_proto::{Role, v1};
 use interlock_restore::Restored;
+use interlock_report::time_of;
 use roster::RosterView;
 use serde::Serialize;
 use std::num::NonZeroUsize;

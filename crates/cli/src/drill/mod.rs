@@ -4,7 +4,6 @@
 
 mod watch;
 
-use crate::audit::report::entry::{DRILL_MARK, DRILL_REASON};
 use crate::error::{CliError, codes};
 use crate::failover::{drain_name, drain_text, epoch_of, handover_text, holder_of, send};
 use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
@@ -12,6 +11,7 @@ use crate::output::{self, OutputFormat, cell, table};
 use clap::Args;
 use interlock_client::{Moved, OperatorClient, OperatorError};
 use interlock_proto::v1::{self, DrainOutcome};
+use interlock_report::{DRILL_MARK, DRILL_REASON};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 use watch::{Timing, Watcher, until_active};

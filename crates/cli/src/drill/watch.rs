@@ -1,13 +1,13 @@
 //! Reads the audit trail of one guard node. Finds the last approval of a key before its lease moved, and the first one
 //! after it. An identity lease has no approvals, so there the report of its agent counts.
 
-use crate::audit::source::Source;
 use crate::error::CliError;
 use crate::operator::read_key;
 use interlock_client::OperatorClient;
 use interlock_core::{Action, Epoch, Holder, LogPosition, Verdict};
 use interlock_node::StoredRecord;
 use interlock_proto::{millis, v1};
+use interlock_report::Source;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

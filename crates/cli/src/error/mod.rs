@@ -5,7 +5,6 @@ pub(crate) mod start;
 
 pub(crate) use interlock_command::error::codes;
 
-use crate::audit::error::AuditError;
 use crate::demo::DemoError;
 use crate::pki::PkiError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
@@ -17,6 +16,7 @@ use interlock_command::error::{CommandError, Failure};
 use interlock_node::{BackupError, FormatError, RevocationError};
 use interlock_proto::ConversionError;
 use interlock_restore::RestoreError;
+use interlock_report::AuditError;
 use interlock_signer::{KeyError, SharesError, SplitKeyError};
 use std::fmt::Display;
 use std::path::Path;

@@ -1,11 +1,11 @@
 //! Finds Ethereum keys whose watermark is in the future, after a wrong clock. Guard nodes do not report them, because
 //! they do not know the time of a network.
 
-use crate::audit::time_of;
 use crate::signing_history::parse_root;
 use interlock_client::{KeyState, unix_seconds};
 use interlock_messages::ethereum::{EthereumEpoch, Network, Slot};
 use interlock_proto::{ethereum_record_from_wire, v1};
+use interlock_report::time_of;
 use std::time::SystemTime;
 
 /// Says until when the watermark stops the key. `None`: it does not, or the time of the network is unknown.

@@ -1,12 +1,12 @@
 //! `key retire` cannot be undone, so it first asks whether a chain still needs the key.
 
-use crate::audit::newest_event;
 use crate::error::{CliError, codes};
 use crate::output;
 use interlock_client::{KeyState, OperatorClient};
 use interlock_core::events::{Act, Event, Fact};
 use interlock_core::{Action, Verdict};
 use interlock_proto::{EXPORT_OF_KEY, v1};
+use interlock_report::newest_event;
 
 /// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
 pub(super) async fn check(client: &OperatorClient, key: &v1::Key, is_intended: bool) -> Result<(), CliError> {

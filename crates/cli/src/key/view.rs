@@ -2,7 +2,6 @@
 
 use super::chain_view::ChainView;
 use super::placement_view::PlacementView;
-use crate::audit::views::AtView;
 use crate::automation;
 use crate::error::CliError;
 use crate::key::future::future_watermark;
@@ -15,6 +14,7 @@ use interlock_health::Kind;
 use interlock_messages::tezos as tezos_chain;
 use interlock_proto::freeze_note;
 use interlock_proto::{ConversionError, v1};
+use interlock_report::AtView;
 use interlock_signer::KnownSplit;
 use serde::Serialize;
 use std::time::SystemTime;

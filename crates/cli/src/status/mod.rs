@@ -3,7 +3,6 @@
 //! It sees what the guard cluster sees. `interlock doctor` checks the files and processes of a machine.
 
 use crate::announce::AnnouncementView;
-use crate::audit::time_of;
 use crate::cluster::status::keys::KeyStatus;
 use crate::cluster::status::problems::{self, Problem, age};
 use crate::cluster::status::{self, ClusterView};
@@ -15,6 +14,7 @@ use clap::Args;
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_proto::Role;
+use interlock_report::time_of;
 use interlock_signer::SignerConfig;
 use serde::Serialize;
 use std::collections::BTreeMap;

@@ -5,7 +5,6 @@
 mod advice;
 pub(crate) mod args;
 
-use crate::audit::views::AtView;
 use crate::error::CliError;
 use crate::key::view::{KeyView, render_key};
 use crate::operator::{connect, read_key};
@@ -14,6 +13,7 @@ use crate::signing_history::protocol;
 use advice::{advice, page};
 use args::KeyExplainArgs;
 use interlock_proto::{ConversionError, v1};
+use interlock_report::AtView;
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]

@@ -1,16 +1,12 @@
 //! `interlock audit report`: what happened in a period, for an audit or a customer.
 
 use super::args::{AuditReportArgs, DocumentFormat};
-use super::report::Report;
-use super::report::choice::KeyChoice;
-use super::report::period::{Period, PeriodError, rfc3339};
-use super::report::view::render;
-use super::source::Source;
 use super::{find_key, open};
 use crate::error::CliError;
 use crate::operator::wrong_argument;
 use crate::output;
 use interlock_client::OperatorClient;
+use interlock_report::{KeyChoice, Period, PeriodError, Report, Source, render, rfc3339};
 
 pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     let report = read(args).await?;

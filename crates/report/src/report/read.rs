@@ -3,11 +3,11 @@
 use super::collect::{Collected, Collector, End};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
-use crate::audit::error::AuditError;
-use crate::audit::export_file::{self, Line};
-use crate::audit::source::{Page, Source};
-use crate::audit::times::now_ms;
-use crate::audit::trail::{Holes, PageError, Trail};
+use crate::error::AuditError;
+use crate::times::now_ms;
+use crate::trail::events::{Holes, PageError, Trail};
+use crate::trail::export_file::{self, Line};
+use crate::trail::source::{Page, Source};
 use interlock_core::events::{Event, Fact, HOUR_MS};
 use std::path::Path;
 

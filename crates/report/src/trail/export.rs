@@ -1,9 +1,9 @@
 //! Writes one of the two trails, and can continue a file.
 
+use super::events::{Holes, PageError, Trail};
 use super::export_file::{Checkpoint, LINE_BYTES_MAX, Line};
 use super::source::Source;
-use super::trail::{Holes, PageError, Trail};
-use crate::audit::error::{AuditError, unreadable};
+use crate::error::{AuditError, unreadable};
 use interlock_command::error::CommandError;
 use interlock_core::events::Link;
 use interlock_node::AuditRecord;

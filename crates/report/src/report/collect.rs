@@ -10,7 +10,7 @@ use super::outage::Cause;
 use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
 use super::validators::{Identity, ValidatorSet, Validators};
-use crate::audit::views::AtView;
+use crate::views::AtView;
 use interlock_core::events::{AlarmRecord, EpochClock, Event, Fact, KeyPrefix, Link, Sheet};
 use interlock_core::{
     Action, AuditChain, Command, KeyId, LogPosition, Position, Protocol, Rule, StateName, Verdict,

@@ -1,6 +1,6 @@
 //! The period of a report, and its times as operators write them.
 
-use crate::audit::times::time_of;
+use crate::times::time_of;
 use interlock_core::events::DAY_MS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;

@@ -1,6 +1,6 @@
 //! The source of the records: a guard node, or a data directory on this machine.
 
-use crate::audit::error::{AuditError, unreadable};
+use crate::error::{AuditError, unreadable};
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
 use interlock_disk::RealDisk;

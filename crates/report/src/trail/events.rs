@@ -1,8 +1,8 @@
 //! Reads the event trail of a cluster or of a data directory. The head proves each page, whichever node gives it.
 
 use super::source::Source;
-use crate::audit::error::AuditError;
-use crate::audit::times::{now_ms, time_of};
+use crate::error::AuditError;
+use crate::times::{now_ms, time_of};
 use interlock_client::{NodeReport, OperatorClient};
 use interlock_core::events::{self, Event, Link, Outline, Page, TrailView};
 use interlock_node::EventPages;

@@ -17,8 +17,8 @@ mod uptime;
 mod validators;
 pub(crate) mod view;
 
-use crate::audit::error::{AuditError, broken, require_undamaged};
-use crate::audit::source::Source;
+use crate::error::{AuditError, broken, require_undamaged};
+use crate::trail::source::Source;
 use choice::KeyChoice;
 use collect::{Collected, Collector};
 use document::Document;

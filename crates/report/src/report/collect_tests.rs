@@ -331,9 +331,9 @@ fn double_signs_of_two_keys_are_listed_apart_in_the_order_of_the_log() {
 
 #[test]
 fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
-    use crate::audit::report::other_nodes::Comparison;
-    use crate::audit::report::require_intact;
-    use crate::audit::report::view::{ReportView, render};
+    use crate::report::other_nodes::Comparison;
+    use crate::report::require_intact;
+    use crate::report::view::{ReportView, render};
     let mut node = Node::new();
     node.grant(1_000, "alpha", "operator ops: start", None);
     for block in [1, 2, 3] {

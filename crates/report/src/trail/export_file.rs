@@ -1,7 +1,7 @@
 //! The lines of an export. The chain covers the field `encoded`. The other fields are for people, and follow from it.
 
-use crate::audit::error::{AuditError, broken, unreadable};
-use crate::audit::views::RecordView;
+use crate::error::{AuditError, broken, unreadable};
+use crate::views::RecordView;
 use interlock_command::output::json_line;
 use interlock_core::events::{self, Event, Link};
 use interlock_core::{AuditChain, LogPosition};

@@ -43,7 +43,7 @@ impl RecordView {
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(crate) struct PlaceView {
     pub(crate) log_index: u64,
-    item: u32,
+    pub(crate) item: u32,
 }
 
 impl From<LogPosition> for PlaceView {

@@ -1,10 +1,10 @@
 //! Checks that each record and each event follows from the previous one.
 
+use super::events::{Holes, PageError, Trail};
 use super::export_file::{self, Line};
 use super::source::Source;
-use super::trail::{Holes, PageError, Trail};
-use crate::audit::error::{AuditError, broken, require_undamaged};
-use crate::audit::views::PlaceView;
+use crate::error::{AuditError, broken, require_undamaged};
+use crate::views::PlaceView;
 use interlock_core::LogPosition;
 use interlock_core::events::Link;
 use interlock_node::{ChainCheck, ChainReport};

@@ -7,7 +7,7 @@ use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
 use super::uptime::{OUTCOMES, Uptime};
 use super::validators::ValidatorSet;
-use crate::audit::views::PlaceView;
+use crate::views::PlaceView;
 use interlock_command::output::table;
 use serde::Serialize;
 
