@@ -1,42 +1,23 @@
-//! `interlock dev`: a guard cluster and two signers for a programmer, with one generic key. It keeps nothing.
+//! A guard cluster and two signers for a programmer, with one generic key. It keeps nothing.
 
 use super::files::{PAIR, free_addresses, signer_options};
 use super::screen::Status;
 use super::stage::Stage;
 use super::{DemoError, within_limits};
-use crate::error::CliError;
-use crate::operator::wrong_option;
-use crate::output::{self, OutputFormat};
-use clap::Args;
 use interlock_client::OperatorClient;
-use interlock_command::error::CommandError;
-use interlock_command::shutdown::wait_for_shutdown;
 use interlock_core::text::word;
 use serde::Serialize;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use tokio::signal::unix::{SignalKind, signal};
 
 const KEY: &str = "dev";
 const CHAIN_ID: &str = "not-for-production";
 /// Interlock never sees a signature of a generic key, so the program can sign with any key.
 const PUBLIC_KEY: &str = "00";
 
-#[derive(Debug, Args)]
-pub(crate) struct DevArgs {
-    /// Port of the holder's local API; the standby has the next one. 0: any free ports
-    #[arg(long, default_value_t = 7406, value_parser = clap::value_parser!(u16).range(..65_535))]
-    port: u16,
-    /// Enroll the signers, but leave them to programs with the Rust library
-    #[arg(long, conflicts_with = "port")]
-    library: bool,
-    #[command(flatten)]
-    output: OutputFormat,
-}
-
 /// Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
-struct DevView {
+pub struct DevView {
     status_page: String,
     operator_config: PathBuf,
     /// Of alpha and beta. Empty with `--library`.
@@ -56,42 +37,51 @@ impl Status for Quiet {
     }
 }
 
-pub(crate) async fn run(args: &DevArgs) -> Result<(), CliError> {
-    // A terminal that closes must leave no files behind either.
-    let mut hangup = signal(SignalKind::hangup()).map_err(CommandError::Signals)?;
-    let mut stage = None;
-    let serve = async {
-        let addresses = addresses(args)?;
-        let view = within_limits(Box::pin(start(stage.insert(Stage::create()?), &addresses))).await?;
-        output::show(args.output, &view, render)?;
-        std::future::pending().await
-    };
+/// How programs reach the signers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    /// The programs are the signers, with the Rust library.
+    Library,
+    /// The local APIs have any free ports.
+    FreePorts,
+    /// The local API of the holder has this port, and that of the standby the next one.
+    Port(u16),
+}
 
-    let served = tokio::select! {
-        biased;
-        signal = wait_for_shutdown(false) => signal.map(drop).map_err(|error| CommandError::Signals(error).into()),
-        _ = hangup.recv() => Ok(()),
-        failed = serve => failed,
-    };
-    if let Some(stage) = &mut stage {
-        stage.end().await?;
+/// The processes and files of the cluster, as far as they exist.
+#[derive(Default)]
+pub struct DevCluster {
+    stage: Option<Stage<Quiet>>,
+}
+
+impl DevCluster {
+    /// Call [`Self::end`] also if this fails or is canceled.
+    pub async fn start(&mut self, access: Access) -> Result<DevView, DemoError> {
+        let addresses = addresses(access)?;
+        let stage = self.stage.insert(Stage::create().await?);
+        within_limits(Box::pin(start(stage, &addresses))).await
     }
-    served
+
+    pub async fn end(self) -> Result<(), DemoError> {
+        match self.stage {
+            Some(mut stage) => stage.end().await,
+            None => Ok(()),
+        }
+    }
 }
 
 /// The address of each local API.
-fn addresses(args: &DevArgs) -> Result<Vec<String>, CliError> {
-    if args.library {
-        return Ok(Vec::new());
-    }
-    if args.port == 0 {
-        return Ok(free_addresses(PAIR.len())?);
-    }
+fn addresses(access: Access) -> Result<Vec<String>, DemoError> {
+    let port = match access {
+        Access::Library => return Ok(Vec::new()),
+        Access::FreePorts => return free_addresses(PAIR.len()),
+        Access::Port(port) => u32::from(port),
+    };
 
-    let addresses = [args.port, args.port + 1].map(|port| format!("127.0.0.1:{port}"));
+    let addresses = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
     for address in &addresses {
         TcpListener::bind(address)
-            .map_err(|error| wrong_option("--port", format!("{address}: {error}: give another port")))?;
+            .map_err(|source| DemoError::PortInUse { address: address.clone(), source })?;
     }
     Ok(addresses.into())
 }
@@ -135,7 +125,8 @@ async fn start(stage: &mut Stage<Quiet>, addresses: &[String]) -> Result<DevView
     })
 }
 
-fn render(view: &DevView) -> String {
+/// The text for people.
+pub fn render(view: &DevView) -> String {
     let mut text = format!(
         "NOT FOR PRODUCTION: Ctrl-C deletes this cluster, and all that it has permitted.\n\nStatus page: {}\n\n",
         view.status_page

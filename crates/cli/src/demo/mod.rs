@@ -1,10 +1,10 @@
-//! `interlock demo`: runs a guard cluster, a chain and two signers on this machine, kills some of them, and reports
+//! Runs a guard cluster, a chain and two signers on this machine, kills some of them, and reports
 //! what happens.
 //!
 //! All numbers are measured. The toy chain counts signatures and conflicts, and does not know the approval rules.
 
 mod board;
-pub(crate) mod dev;
+pub mod dev;
 mod ethereum;
 mod files;
 mod screen;
@@ -12,31 +12,15 @@ mod stage;
 mod story;
 mod world;
 
-use crate::error::CliError;
-use crate::output::{self, OutputFormat};
-use crate::pki::{PkiError, random};
-use clap::Args;
+pub use ethereum::{Summary as EthereumSummary, render as render_ethereum};
+
 use interlock_client::OperatorError;
+use interlock_command::output::table;
 use interlock_command::shutdown::wait_for_shutdown;
 use interlock_toychain::ChainError;
 use serde::Serialize;
 use std::process::ExitStatus;
 use std::time::Duration;
-
-#[derive(Debug, Args)]
-pub(crate) struct DemoArgs {
-    /// With Ethereum validators: two active signers with the same keys
-    #[arg(long)]
-    pub(crate) ethereum: bool,
-    /// With a split key: three machines, of which any two sign
-    #[arg(long, conflicts_with = "ethereum")]
-    pub(crate) split: bool,
-    /// With a forgotten copy of the key: the witness notices it on the chain, and freezes the key
-    #[arg(long, conflicts_with_all = ["ethereum", "split"])]
-    pub(crate) forgotten_copy: bool,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
 
 /// The demo fails if it runs longer.
 const TIME_LIMIT: Duration = Duration::from_secs(240);
@@ -45,7 +29,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the demo saw. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
-pub(crate) struct Summary {
+pub struct Summary {
     signatures: u64,
     conflicts: usize,
     refused_double_signs: u64,
@@ -74,8 +58,10 @@ pub(crate) struct Failover {
 pub enum DemoError {
     #[error("the scratch directory: {0}")]
     Scratch(std::io::Error),
-    #[error(transparent)]
-    Pki(#[from] PkiError),
+    #[error("the operating system gives no random bytes: {0}")]
+    Random(String),
+    #[error("{address}: {source}")]
+    PortInUse { address: String, source: std::io::Error },
     #[error("cannot start {name}: {source}")]
     Spawn { name: String, source: std::io::Error },
     #[error("cannot end {name}: {source}")]
@@ -92,13 +78,30 @@ pub enum DemoError {
     Other(String),
 }
 
-pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
-    // On the heap, because these futures are large.
-    if args.ethereum {
-        let summary = within_limits(Box::pin(ethereum::run_all())).await?;
-        return output::show(args.output, &summary, ethereum::render);
-    }
-    output::show(args.output, &within_limits(Box::pin(story::run_all(args))).await?, render)
+/// What the demo with a CometBFT chain shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scenario {
+    /// Signers and guard nodes fail.
+    Failovers,
+    /// The same with a split key.
+    SplitKey,
+    /// The witness finds a copy of the key that signs.
+    ForgottenCopy,
+}
+
+pub async fn run_cometbft(scenario: Scenario) -> Result<Summary, DemoError> {
+    // On the heap, because this future is large.
+    within_limits(Box::pin(story::run_all(scenario))).await
+}
+
+pub async fn run_ethereum() -> Result<EthereumSummary, DemoError> {
+    within_limits(Box::pin(ethereum::run_all())).await
+}
+
+fn random<const N: usize>() -> Result<[u8; N], DemoError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(|error| DemoError::Random(error.to_string()))?;
+    Ok(bytes)
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
@@ -113,7 +116,8 @@ async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> 
     Err(DemoError::Other(why))
 }
 
-fn render(summary: &Summary) -> String {
+/// The text for people.
+pub fn render(summary: &Summary) -> String {
     if let Some(ForgottenCopy { first_height, last_signed_height }) = summary.forgotten_copy {
         return format!(
             "signatures {}, conflicting {}\nthe copy signed from height {first_height}, Interlock up to height \
@@ -128,7 +132,7 @@ fn render(summary: &Summary) -> String {
         summary.signatures,
         summary.conflicts,
         summary.refused_double_signs,
-        output::table(["WHAT HAPPENED", "MS WITHOUT A SIGNATURE"], rows)
+        table(["WHAT HAPPENED", "MS WITHOUT A SIGNATURE"], rows)
     )
 }
 

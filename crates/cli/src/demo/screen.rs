@@ -1,6 +1,5 @@
 //! Shows the demo on stderr. A terminal is redrawn in place; other outputs get one line for each event.
 
-use crate::explain::text::wrap;
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -8,8 +7,9 @@ use std::time::{Duration, Instant};
 /// A hexadecimal word with at least this many digits is a digest, and is shortened.
 const DIGEST_DIGITS_MIN: usize = 32;
 const DIGEST_DIGITS_SHOWN: usize = 8;
-/// Every terminal has at least this many rows.
+/// Every terminal has at least this size.
 const ROWS: usize = 24;
+const COLUMNS: usize = 80;
 /// Width of the time before each event.
 const TIME_COLUMNS: usize = 9;
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
@@ -115,7 +115,19 @@ fn frame(seconds: f64, status: Vec<String>, story: &[String]) -> Vec<String> {
 /// The time and the text, with line breaks between words if the text is too long for a terminal.
 fn timed(seconds: f64, text: &str) -> Vec<String> {
     let indent = text.len() - text.trim_start().len();
-    wrap(format!("{seconds:5.1} s  {:indent$}", ""), TIME_COLUMNS + indent, text.split_whitespace())
+    let mut words = text.split_whitespace();
+    let mut line = format!("{seconds:5.1} s  {:indent$}{}", "", words.next().unwrap_or_default());
+    let mut lines = Vec::new();
+    for word in words {
+        if line.chars().count() + 1 + word.chars().count() > COLUMNS {
+            lines.push(std::mem::replace(&mut line, " ".repeat(TIME_COLUMNS + indent)));
+        } else {
+            line.push(' ');
+        }
+        line.push_str(word);
+    }
+    lines.push(line);
+    lines
 }
 
 /// Keeps the first digits of each digest.
@@ -134,8 +146,6 @@ fn shorten_digests(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const COLUMNS: usize = 80;
 
     #[test]
     fn a_long_text_is_broken_between_words() {

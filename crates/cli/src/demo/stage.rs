@@ -5,7 +5,6 @@
 use super::files::{Files, NODE_COUNT};
 use super::screen::{Screen, Status};
 use super::{DemoError, STEP_TIMEOUT};
-use crate::operator::{self, OperatorArgs};
 use interlock_client::OperatorClient;
 use interlock_proto::v1;
 use std::collections::BTreeMap;
@@ -13,7 +12,7 @@ use std::fs::File;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -37,11 +36,10 @@ pub(super) struct Stage<S> {
 
 impl<S: Status> Stage<S> {
     /// Writes the files. No process runs yet.
-    pub(super) fn create() -> Result<Self, DemoError> {
+    pub(super) async fn create() -> Result<Self, DemoError> {
         let screen = Arc::new(Screen::new());
-        let files = Files::create()?;
-        let operator = operator::connect(&OperatorArgs { config: Some(files.path("operator.toml")) });
-        let operator = operator.map_err(|error| DemoError::Other(error.to_string()))?;
+        let files = Files::create().await?;
+        let operator = files.connect()?;
         let watchers = JoinSet::from_iter([Arc::clone(&screen).redraw()]);
         Ok(Self { watchers, running: BTreeMap::new(), operator, screen, files })
     }
@@ -65,16 +63,9 @@ impl<S: Status> Stage<S> {
         Ok(leader)
     }
 
-    /// Runs a command to its end and returns what it printed.
+    /// See [`Files::run`].
     pub(super) async fn run(&self, line: &str) -> Result<String, DemoError> {
-        let name = line.split(" --").next().unwrap_or(line).to_owned();
-        let output = async { self.command(line)?.stdin(Stdio::null()).output().await }.await;
-        let output = output.map_err(|source| DemoError::Spawn { name: name.clone(), source })?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
-        }
-        let log = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        Err(DemoError::Ended { name, status: output.status, log })
+        self.files.run(line).await
     }
 
     /// Starts a `node` or a `signer`. Its stdin is a pipe from this process. When the pipe closes, it ends.
@@ -82,7 +73,8 @@ impl<S: Status> Stage<S> {
         let name = format!("{kind}-{name}");
         let spawn = || {
             let log = File::options().create(true).append(true).open(self.files.path(&format!("{name}.log")));
-            let mut command = self.command(&format!("{kind} start --config {name}.toml --end-with-stdin"))?;
+            let mut command =
+                self.files.command(&format!("{kind} start --config {name}.toml --end-with-stdin"))?;
             command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log?).spawn()
         };
         let child = spawn().map_err(|source| DemoError::Spawn { name: name.clone(), source })?;
@@ -166,17 +158,6 @@ impl<S: Status> Stage<S> {
             }
         }
         Ok(())
-    }
-
-    /// No argument of the demo contains a space, because all paths are relative.
-    fn command(&self, line: &str) -> std::io::Result<Command> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command
-            .args(line.split(' '))
-            .current_dir(self.files.path(""))
-            .env("NO_COLOR", "1")
-            .kill_on_drop(true);
-        Ok(command)
     }
 }
 

@@ -4,8 +4,6 @@ use super::board::Board;
 use super::files::{PAIR, SIGNERS, free_addresses, signer_options};
 use super::stage::Stage;
 use super::{DemoError, random};
-use crate::new_files::{NewFile, create_all};
-use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{KeySelector, OperatorClient};
@@ -42,8 +40,7 @@ impl Validator {
             "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(key.verifying_key())},
             "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
         });
-        let file = NewFile { path: stage.files.path(KEY_FILE), mode: 0o600, text: &document.to_string() };
-        create_all(&stage.files.path(""), &[file]).map_err(PkiError::from)?;
+        stage.files.write(KEY_FILE, &document.to_string())?;
         Ok(Self { key, cosigners: Vec::new() })
     }
 

@@ -83,7 +83,7 @@ impl Text {
 }
 
 /// Fills lines that fit a terminal. The first one begins with `start`, the others with `hanging` spaces.
-pub(crate) fn wrap<'a>(start: String, hanging: usize, words: impl Iterator<Item = &'a str>) -> Vec<String> {
+fn wrap<'a>(start: String, hanging: usize, words: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut lines = Vec::new();
     let mut line = start;
     for (at, word) in words.enumerate() {

@@ -26,7 +26,7 @@ const TWO_HEADS: [u8; 2] = [0xaa, 0xbb];
 
 /// What the demo saw. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
-pub(crate) struct Summary {
+pub struct Summary {
     /// Attestations that were due: one for each validator and epoch.
     duties: usize,
     /// Attestations that no signer signed.
@@ -82,7 +82,8 @@ pub(super) async fn run_all() -> Result<Summary, DemoError> {
     Ok(summary)
 }
 
-pub(super) fn render(summary: &Summary) -> String {
+/// The text for people.
+pub fn render(summary: &Summary) -> String {
     let Summary { duties, missed, signatures, conflicts, refused_double_votes } = summary;
     format!(
         "attestations due {duties}, missed {missed}\nsignatures {signatures}, conflicting {conflicts}, double votes \
@@ -92,7 +93,7 @@ pub(super) fn render(summary: &Summary) -> String {
 
 impl Story {
     async fn set_up() -> Result<Self, DemoError> {
-        let mut stage = Stage::<Board>::create()?;
+        let mut stage = Stage::<Board>::create().await?;
         let addresses = free_addresses(PAIR.len())?;
         let clients = Clients::new(NETWORK, VALIDATORS, &addresses)?;
         stage.files.write("keys.txt", &clients.public_keys())?;

@@ -7,7 +7,7 @@ use super::board::{self, Board};
 use super::files::{SIGNERS, free_addresses};
 use super::stage::{Stage, leader_of};
 use super::world::{CHAIN_ID, KEY_NAME, Validator, key_of};
-use super::{DemoArgs, DemoError, Failover, ForgottenCopy, STEP_TIMEOUT, Summary};
+use super::{DemoError, Failover, ForgottenCopy, STEP_TIMEOUT, Scenario, Summary};
 use interlock_client::OperatorClient;
 use interlock_core::Rule;
 use interlock_proto::{millis, v1};
@@ -33,21 +33,19 @@ struct Story {
     failovers: Vec<Failover>,
 }
 
-pub(super) async fn run_all(args: &DemoArgs) -> Result<Summary, DemoError> {
-    let stage = Stage::create()?;
+pub(super) async fn run_all(scenario: Scenario) -> Result<Summary, DemoError> {
+    let stage = Stage::create().await?;
     let mut validator = Validator::create(&stage)?;
     stage.say("made certificates, configurations and one validator key");
-    if args.split {
+    if scenario == Scenario::SplitKey {
         validator.split(&stage).await?;
         stage.say("split the key for machines alpha, beta and gamma, and deleted it; any two sign together");
     }
-    let mut story = Story::set_up(stage, &validator, args).await?;
-    let result = if args.forgotten_copy {
-        story.forgotten_copy(validator.key).await.map(Some)
-    } else if args.split {
-        story.faults_of_split_key().await.map(|()| None)
-    } else {
-        story.faults().await.map(|()| None)
+    let mut story = Story::set_up(stage, &validator, scenario).await?;
+    let result = match scenario {
+        Scenario::Failovers => story.faults().await.map(|()| None),
+        Scenario::SplitKey => story.faults_of_split_key().await.map(|()| None),
+        Scenario::ForgottenCopy => story.forgotten_copy(validator.key).await.map(Some),
     };
     let report = story.chain.stop().await;
     story.stage.end().await?;
@@ -58,12 +56,12 @@ impl Story {
     async fn set_up(
         mut stage: Stage<Board>,
         validator: &Validator,
-        args: &DemoArgs,
+        scenario: Scenario,
     ) -> Result<Self, DemoError> {
         stage.start_nodes().await?;
         let mut config = chain_config(&stage, validator);
         let mut witness = String::new();
-        if args.forgotten_copy {
+        if scenario == Scenario::ForgottenCopy {
             let address = free_addresses(1)?.concat();
             let listener = TcpListener::bind(&address).await;
             let listener =
@@ -79,7 +77,11 @@ impl Story {
         story.start_signers(validator, &witness).await?;
         story.chain.begin().await;
         let holder = SIGNERS[story.holder().await?];
-        let others = if args.split { "the others add their shares" } else { "beta is the standby" };
+        let others = if scenario == Scenario::SplitKey {
+            "the others add their shares"
+        } else {
+            "beta is the standby"
+        };
         story.stage.say(&format!("signer {holder} holds the lease, {others}; the chain begins"));
         Ok(story)
     }
