@@ -8,7 +8,7 @@ use crate::automation::AutomationCommand;
 use crate::backup::BackupCommand;
 use crate::cluster::args::ClusterCommand;
 use crate::config_check::ConfigCommand;
-use crate::demo_command::{DemoArgs, DevArgs};
+use crate::demo::{DemoArgs, DevArgs};
 use crate::doctor::DoctorArgs;
 use crate::drill::DrillArgs;
 use crate::events::EventsArgs;

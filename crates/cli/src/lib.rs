@@ -14,7 +14,6 @@ mod cluster;
 mod config_check;
 mod confirm;
 mod demo;
-mod demo_command;
 #[cfg(test)]
 mod docs_tests;
 mod doctor;
@@ -116,8 +115,8 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Plan(args) => plan::run(&args),
         Command::Bench(_) | Command::Chaos(_) => Err(tools::start()),
         Command::Explain(args) => explain::run(&args),
-        Command::Demo(args) => demo_command::demo(&args).await,
-        Command::Dev(args) => demo_command::dev(&args).await,
+        Command::Demo(args) => demo::demo(&args).await,
+        Command::Dev(args) => demo::dev(&args).await,
         Command::Completions(args) => manual::completions(&args),
         Command::Man(args) => manual::man(&args),
     }

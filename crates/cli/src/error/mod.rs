@@ -5,7 +5,6 @@ pub(crate) mod start;
 
 pub(crate) use interlock_command::error::codes;
 
-use crate::demo::DemoError;
 use crate::pki::PkiError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::OperatorError;
@@ -13,6 +12,8 @@ use interlock_command::config::ConfigError;
 use interlock_command::error::classify::{key_code, signer_code};
 use interlock_command::error::codes::Code;
 use interlock_command::error::{CommandError, Failure};
+use interlock_node::{BackupError, FormatError, RevocationError};
+use interlock_demos::DemoError;
 use interlock_node::{BackupError, FormatError, RevocationError};
 use interlock_proto::ConversionError;
 use interlock_restore::RestoreError;

@@ -1,9 +1,9 @@
 //! The steps of `interlock demo --split`. Each machine has a guard node, a signer with one share, and a validator node.
 
 use super::Story;
-use crate::demo::DemoError;
-use crate::demo::files::SIGNERS;
-use crate::demo::world::share_of;
+use crate::DemoError;
+use crate::files::SIGNERS;
+use crate::world::share_of;
 use std::time::Instant;
 
 impl Story {

@@ -1,13 +1,13 @@
 //! `interlock demo` and `interlock dev`: guard clusters on this machine that keep nothing.
 
-use crate::demo::dev::{self, Access, DevCluster};
-use crate::demo::{DemoError, Scenario, render, render_ethereum, run_cometbft, run_ethereum};
 use crate::error::CliError;
 use crate::operator::wrong_option;
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use interlock_command::error::CommandError;
 use interlock_command::shutdown::wait_for_shutdown;
+use interlock_demos::dev::{self, Access, DevCluster};
+use interlock_demos::{DemoError, Scenario, render, render_ethereum, run_cometbft, run_ethereum};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Debug, Args)]

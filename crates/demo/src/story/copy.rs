@@ -1,8 +1,8 @@
 //! The steps of `interlock demo --forgotten-copy`: an old machine with a copy of the key starts to sign.
 
 use super::Story;
-use crate::demo::world::key_of;
-use crate::demo::{DemoError, ForgottenCopy};
+use crate::world::key_of;
+use crate::{DemoError, ForgottenCopy};
 use interlock_client::OperatorClient;
 use interlock_toychain::{Event, SigningKey};
 

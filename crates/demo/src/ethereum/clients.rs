@@ -1,6 +1,6 @@
 //! Two validator clients that ask for attestations and check the answers. A signature counts only if it is valid.
 
-use crate::demo::{DemoError, random};
+use crate::{DemoError, random};
 use blst::BLST_ERROR;
 use blst::min_pk::{PublicKey, SecretKey, Signature};
 use interlock_http::{Client, Request, Settings, StatusCode, header};
