@@ -73,9 +73,6 @@ pub enum FloorError {
     UnknownChain(String),
     #[error("key {name} is a {protocol} key, but the signing history is for another protocol")]
     OtherProtocol { name: KeyName, protocol: Protocol },
-    /// Zero heights would change nothing.
-    #[error("--bump-heights 0 means that no key signed since: use at least 1")]
-    NoBump,
     #[error("key {name}: height {height} is too high for its protocol")]
     TooHigh { name: KeyName, height: u64 },
 }
@@ -99,10 +96,7 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
                 state.key_named(key).map(|(key, _)| key)
             }
             FloorSource::Watermark { key, .. } => Some(*key),
-            FloorSource::Head { .. }
-            | FloorSource::Epoch { .. }
-            | FloorSource::Bump { .. }
-            | FloorSource::Age { .. } => None,
+            FloorSource::Head { .. } | FloorSource::Epoch { .. } | FloorSource::Age { .. } => None,
         };
         match key {
             Some(key) => for_one_key.entry(key).or_default().push(index),
@@ -140,12 +134,7 @@ fn floor(
     let mut statements = Vec::new();
     let limit = jump_limit(record, about, newest);
     for (index, source) in about.iter().copied() {
-        let Some(claim) = claim_of(record, source)? else {
-            heard.extend(
-                matches!(source, FloorSource::Bump { .. }).then_some((index, Err(Doubt::FromRecord))),
-            );
-            continue;
-        };
+        let Some(claim) = claim_of(record, source)? else { continue };
         let on_chain = |stated| {
             check(newest, stated).and_then(|()| check_not_below(record, &claim)).map(|()| Scope::Chain)
         };
@@ -155,9 +144,7 @@ fn floor(
             }
             FloorSource::Head { height, .. } => on_chain(height.saturating_add(SIGNED_AHEAD_HEIGHTS)),
             FloorSource::Epoch { epoch, .. } => on_chain(epoch_height(epoch.saturating_add(EPOCH_MARGIN))),
-            FloorSource::Bump { .. } | FloorSource::Age { .. } | FloorSource::Skip { .. } => {
-                Err(Doubt::FromRecord)
-            }
+            FloorSource::Age { .. } | FloorSource::Skip { .. } => continue,
             FloorSource::Watermark { claim: own, signer, file, clusters, .. } => {
                 watermarks.push(Given { index, claim: own, signer: signer.as_ref(), file, clusters });
                 claims.push(claim);
@@ -244,7 +231,6 @@ fn claim_of(record: &KeyRecord, source: &FloorSource) -> Result<Option<Claim>, F
         }
         FloorSource::Head { .. }
         | FloorSource::Epoch { .. }
-        | FloorSource::Bump { .. }
         | FloorSource::Skip { .. }
         | FloorSource::Age { .. } => None,
     })
@@ -350,8 +336,7 @@ fn check_sources(state: &State, sources: &[FloorSource]) -> Result<(), FloorErro
             FloorSource::Skip { key } => {
                 state.key_named(key).ok_or_else(|| FloorError::UnknownKey(key.to_string()))?;
             }
-            FloorSource::Bump { heights: 0 } => return Err(FloorError::NoBump),
-            FloorSource::Bump { .. } | FloorSource::Age { .. } => {}
+            FloorSource::Age { .. } => {}
         }
     }
     Ok(())

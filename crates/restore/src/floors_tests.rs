@@ -133,19 +133,6 @@ fn a_retired_key_needs_no_source() {
     assert_eq!(restored(&state, &[head("a", 500)]), Ok(vec![100]));
 }
 
-/// Bug: if a key was idle before the backup, its position was treated as that of its chain. Then a correct number of
-/// heights led to a second vote.
-#[test]
-fn heights_above_the_record_cover_no_key() {
-    let ethereum = ChainIdentity::Ethereum { genesis_validators_root: ROOT };
-    let epochs = Some(ClaimedEpochs { source_epoch: 9, target_epoch: 10 });
-    let attested = Claim::Ethereum(EthereumClaim { slot: None, epochs });
-    for add in [cometbft("val", "a"), add("eth", ethereum, attested, &["alpha"])] {
-        let state = state(&[add]);
-        assert_eq!(doubts(&state, &[FloorSource::Bump { heights: 1_000_000 }]), [Doubt::FromRecord]);
-    }
-}
-
 /// Bug: any line of a claims file covered its key. Even the export of a key that signed afterwards did.
 #[test]
 fn a_signing_history_covers_only_the_time_that_it_knows() {
@@ -258,7 +245,6 @@ fn sources_that_do_not_fit_are_named() {
     assert!(matches!(other, FloorError::OtherProtocol { protocol: Protocol::Cometbft, .. }), "{other}");
     let floor = Claim::Cometbft(CometbftClaim::floor(1));
     assert_eq!(floors(&state, &[claim("vla", floor)]), Err(FloorError::UnknownKey("vla".into())));
-    assert_eq!(floors(&state, &[FloorSource::Bump { heights: 0 }]), Err(FloorError::NoBump));
     assert!(matches!(floors(&state, &[head("a", u64::MAX)]), Err(FloorError::TooHigh { .. })));
     let epoch =
         FloorSource::Epoch { genesis_validators_root: ROOT, epoch: 1, slots_per_epoch: 32, is_typed: true };

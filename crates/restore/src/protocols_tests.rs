@@ -264,7 +264,7 @@ fn all_sources_of_a_key_raise_it_in_any_order() {
     let state = state(std::slice::from_ref(&add));
     let origin = ClaimOrigin::Export { cluster: NEW, log_index: 7, state: StateName::Active };
     let export = FloorSource::Claim { key: "val".parse().unwrap(), claim: floor(900), origin };
-    let mut given = [export, by_hand("val", floor(300)), head("a", 500), FloorSource::Bump { heights: 5 }];
+    let mut given = [export, by_hand("val", floor(300)), head("a", 500)];
     for _ in 0..given.len() {
         given.rotate_left(1);
         assert_eq!(result(&state, &add, &given), (true, 900));

@@ -84,10 +84,7 @@ pub(super) fn is_stated(source: &FloorSource, restored: ClusterId) -> bool {
         FloorSource::Claim { origin: ClaimOrigin::Export { cluster, .. }, .. } => *cluster != restored,
         FloorSource::Claim { .. } => true,
         FloorSource::Head { is_typed, .. } | FloorSource::Epoch { is_typed, .. } => *is_typed,
-        FloorSource::Watermark { .. }
-        | FloorSource::Skip { .. }
-        | FloorSource::Bump { .. }
-        | FloorSource::Age { .. } => false,
+        FloorSource::Watermark { .. } | FloorSource::Skip { .. } | FloorSource::Age { .. } => false,
     }
 }
 

@@ -48,11 +48,6 @@ pub enum FloorSource {
         /// An operator typed the epoch. Otherwise, it is from the clock.
         is_typed: bool,
     },
-    /// An estimate for every key: it signed at most this many heights after the record was saved. It covers no key. If
-    /// a key was idle, its record is below the position of its chain, and the record does not show by how much.
-    Bump {
-        heights: u64,
-    },
     /// The time since the restored state was saved. It limits how far a typed position can be ahead without a
     /// confirmation. Without this source, all positions count as confirmed.
     Age {
@@ -79,11 +74,6 @@ pub enum ClaimOrigin {
 /// Why a source does not cover a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
-    /// See [`FloorSource::Bump`].
-    #[error(
-        "--bump-heights counts from the record of the key, which can be far below the chain: it does not cover this key"
-    )]
-    FromRecord,
     /// See [`ClaimOrigin::Unknown`].
     #[error(
         "the signing history does not say when it was written, and an export from before the loss misses later signatures. If you looked up \

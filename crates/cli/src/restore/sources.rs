@@ -114,9 +114,6 @@ impl FloorFlags {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
             clock(&mut found, state, saved_at, now.map_or(0, |since| since.as_secs()))?;
         }
-        if let Some(heights) = self.bump_heights {
-            found.push(FloorSource::Bump { heights }, "--bump-heights".to_owned());
-        }
         for name in &self.skipped_keys {
             let key = argument("--skip-key", name, KeyName::parse(name))?;
             found.push(FloorSource::Skip { key }, "--skip-key".to_owned());

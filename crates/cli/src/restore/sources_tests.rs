@@ -130,12 +130,12 @@ async fn every_stated_height_counts_and_the_clock_only_on_request() {
         // Gnosis began at this second, and has epochs of 80 s.
         (now + 600 - 1_638_993_340) / 80
     };
-    for (line, rest) in [("--clock", None), ("--bump-heights 5", Some(FloorSource::Bump { heights: 5 }))] {
+    for line in ["--clock", "--bump-heights 5"] {
         let before = epoch_now();
         let sources = gathered(line).await.unwrap();
         let FloorSource::Epoch { epoch, .. } = sources[0] else { panic!("{line}: {sources:?}") };
         assert!((before..=epoch_now()).contains(&epoch), "{line}: {epoch}");
-        assert_eq!(sources.get(1), rest.as_ref());
+        assert_eq!(sources.len(), 1);
     }
 }
 

@@ -250,7 +250,7 @@ fn a_frozen_key_stays_frozen_through_a_second_restore() {
     };
     let first = keys_in_each_state();
     assert_eq!(states(&first), [StateName::Active, StateName::Frozen, StateName::Retired]);
-    let second = first.restored_as(ClusterId([2; 16]), &Reason::parse("flood").unwrap());
+    let second = interlock_restore::outlook(&first, &[]).unwrap().after;
     assert_eq!(states(&second), [StateName::Quarantined, StateName::Frozen, StateName::Retired]);
 }
 

@@ -240,7 +240,6 @@ fn nothing_is_restored_without_a_word_on_what_was_signed_since() {
     assert!(guard.refused(&format!("{restore} --claims claims"), 2, "IL-0082").contains("other"));
     scratch.write("claims", "{\"name\":\"val\",\"protocol\":\"cometbft\"}\n");
     guard.refused(&format!("{restore} --claims claims"), 2, "IL-0007");
-    guard.refused(&format!("{restore} --bump-heights 0"), 2, "IL-0082");
     guard.refused(&format!("{restore} --watermark key.json"), 2, "IL-0007");
     guard.refused(&format!("{restore} --comet-rpc http://127.0.0.1:1"), 3, "IL-0083");
     assert!(!scratch.path("data-restored").exists(), "nothing was made");
