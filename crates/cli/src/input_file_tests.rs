@@ -3,7 +3,7 @@
 
 use crate::error::CliError;
 use crate::operator::OperatorConfig;
-use crate::restore::FloorFlags;
+use crate::restore_flags::FloorFlags;
 use crate::setup::tests::configurations_from;
 use crate::signing_history::read_interchange;
 use interlock_command::config::ConfigFile;
@@ -30,7 +30,7 @@ struct Restore {
 fn claims(path: &Path) -> Result<String, CliError> {
     let line: Restore = clap::Parser::parse_from(["restore", "--claims", path.to_str().unwrap()]);
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let found = runtime.block_on(line.floors.gather(&State::genesis(ClusterId([1; 16])), None))?;
+    let found = runtime.block_on(line.floors.read()?.gather(&State::genesis(ClusterId([1; 16])), None))?;
     Ok(format!("{:?}", found.sources))
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-pub(crate) const NAMES_PER_LINE: usize = 8;
+const NAMES_PER_LINE: usize = 8;
 
 /// The first names of a list that grows with the fleet, and the number of the others.
 pub(crate) fn some_names(all: &[impl std::borrow::Borrow<str>]) -> String {

@@ -1,30 +1,24 @@
-//! `interlock backup`, and code that restore and recovery share.
+//! `interlock backup`: saves and verifies the state of a guard cluster.
 
 mod download;
 mod roster;
 mod series;
 
+use crate::backup_file::{date, open, warn_of_gaps};
 use crate::error::CliError;
-use crate::key::view::KeyView;
-use crate::node;
 use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output::{self, OutputFormat};
-use crate::restore::{FloorFlags, Origin};
+use crate::restore_aliases::{BackupRestoreArgs, restore_backup};
 use clap::{Args, Subcommand};
-use interlock_core::{ClusterId, KeyRecord};
+use interlock_core::ClusterId;
 use interlock_disk::RealDisk;
-use interlock_node::{BackupFile, EventCoverage, RestorePurpose};
+use interlock_node::{BackupFile, EventCoverage};
 use interlock_proto::{Role, v1};
-use interlock_report::time_of;
-use interlock_restore::Restored;
 use roster::RosterView;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
-
-/// A warning names at most so many periods without events.
-const GAPS_NAMED: usize = 5;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
@@ -56,22 +50,6 @@ pub(crate) struct BackupSaveArgs {
     pub(crate) keep: Option<NonZeroUsize>,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct BackupRestoreArgs {
-    /// The backup
-    pub(crate) file: PathBuf,
-    /// node.toml of the new cluster's first node, with a new data_dir
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
-    /// Reason, for the quarantine and the audit trail
-    #[arg(long)]
-    pub(crate) reason: String,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-    #[command(flatten)]
-    pub(crate) floors: FloorFlags,
 }
 
 pub(crate) async fn run(command: &BackupCommand) -> Result<(), CliError> {
@@ -148,13 +126,6 @@ fn render(view: &BackupView) -> String {
     lines.map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
 }
 
-/// A time in UTC, such as `2026-11-24 05:38:07 UTC`.
-fn date(unix_seconds: u64) -> String {
-    let time = time_of(unix_seconds.saturating_mul(1_000));
-    time.strip_suffix(".000Z")
-        .map_or_else(|| format!("{unix_seconds} s after 1970"), |at| format!("{at} UTC"))
-}
-
 async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
     // Do not create this directory. If its disk is not mounted, the backup would be on the disk below the mount point.
     if let Some(missing) = args.dir.as_ref().filter(|directory| !directory.is_dir()) {
@@ -213,95 +184,4 @@ fn verify(file: &Path, format: OutputFormat) -> Result<(), CliError> {
     let events = backup.check_events();
     warn_of_gaps(&events);
     output::show(format, &BackupView::of(&backup, &events), render)
-}
-
-/// Opens a backup, and warns if only its state is proven.
-pub(crate) fn open(path: &Path) -> Result<BackupFile, CliError> {
-    let file = BackupFile::open(&RealDisk, path).map_err(|error| CliError::backup(path, error))?;
-    if !file.is_label_proven() {
-        output::note(&format!(
-            "warning: {} has damaged events. Its state is verified, but this older format cannot prove its members, \
-             revocations and date. Check them in the output of `interlock backup verify`, or use another backup",
-            path.display()
-        ));
-    }
-    Ok(file)
-}
-
-pub(crate) fn warn_of_gaps(events: &EventCoverage) {
-    if events.missing_pages == 0 {
-        return;
-    }
-    output::note(&format!(
-        "warning: {} of {} pages of events are missing or damaged. The state is complete. Keep an older backup if you need these events:",
-        events.missing_pages,
-        events.missing_pages + events.pages
-    ));
-    for gap in events.gaps_ms.iter().take(GAPS_NAMED) {
-        output::note(&format!("  from {} to {}", date(gap.start / 1_000), date(gap.end / 1_000)));
-    }
-    if events.gaps_ms.len() > GAPS_NAMED {
-        output::note(&format!("  and {} later period(s)", events.gaps_ms.len() - GAPS_NAMED));
-    }
-}
-
-async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {
-    let (_, config) = node::read(&args.config)?;
-    let origin = Origin::backup(&args.file)?;
-    if args.floors.is_empty() {
-        return Err(CliError::FloorsMissing);
-    }
-    let restored = origin.restore(&config, &args.floors, &args.reason).await?;
-    output::show(args.output, &RestoredView::of(&restored)?, RestoredView::render)
-}
-
-/// The new cluster. Programs rely on the JSON names.
-#[derive(Debug, Serialize)]
-pub(crate) struct RestoredView {
-    cluster_id: String,
-    /// ID of the old cluster.
-    continues: String,
-    /// False: the old cluster still ran, so this restore was only a test.
-    can_start: bool,
-    keys: Vec<RestoredKeyView>,
-}
-
-#[derive(Debug, Serialize)]
-struct RestoredKeyView {
-    /// The highest height in the restored state, before the restore raised it.
-    reach_height_before: u64,
-    #[serde(flatten)]
-    key: KeyView,
-}
-
-impl RestoredView {
-    pub(crate) fn of(restored: &Restored) -> Result<Self, CliError> {
-        let view = |(key, record)| {
-            let reach_height_before = restored.before.key(key).map_or(0, KeyRecord::reach_height);
-            let key = KeyView::read(&interlock_proto::key_to_wire(key, record))?;
-            Ok(RestoredKeyView { reach_height_before, key })
-        };
-        Ok(Self {
-            cluster_id: restored.cluster.to_string(),
-            continues: restored.before.cluster().to_string(),
-            can_start: restored.purpose == RestorePurpose::Recovery,
-            keys: restored.after.keys().map(view).collect::<Result<_, CliError>>()?,
-        })
-    }
-
-    /// People get only the ID of the new cluster.
-    pub(crate) fn render(&self) -> String {
-        format!("{}\n", self.cluster_id)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_is_a_date_and_not_a_number() {
-        assert_eq!(date(1_795_498_687), "2026-11-24 05:38:07 UTC");
-        assert_eq!(date(u64::MAX), format!("{} s after 1970", u64::MAX));
-    }
 }

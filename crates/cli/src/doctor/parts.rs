@@ -43,7 +43,7 @@ pub(super) async fn check(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
 async fn check_node(part: &Part) -> Result<Vec<Finding>, CliError> {
     let mut findings =
         vec![Finding::good(NODE, CONFIGURATION, part.file.display(), node::check(&part.file)?)];
-    let (_, config) = node::read(&part.file)?;
+    let (_, config) = crate::node_config::read(&part.file)?;
     findings.extend(expiries(NODE, &config.tls));
     let data = interlock_node::check_data(&config).map(|()| "it belongs to this node".to_owned());
     findings.push(Finding::of(NODE, "data", config.data_dir.display(), data.map_err(CliError::from)));

@@ -6,6 +6,7 @@ pub(crate) mod start;
 pub(crate) use interlock_command::error::codes;
 
 use crate::pki::PkiError;
+use crate::restore::error::ProcedureError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::OperatorError;
 use interlock_command::config::ConfigError;
@@ -50,10 +51,6 @@ pub enum CliError {
     NotConfirmed { about: String },
     #[error("nothing was restored: signing history after this backup is missing")]
     FloorsMissing,
-    #[error(
-        "nothing was created: it is not known how far {uncovered} of {keys} keys signed until the loss. Key {first}"
-    )]
-    Uncovered { uncovered: usize, keys: usize, first: String },
     #[error("{url}: {problem}")]
     ChainHead { url: String, problem: String },
     #[error("{name}: {address} signed height {height}: another process still signs with this key")]
@@ -116,6 +113,37 @@ impl From<AuditError> for CliError {
     }
 }
 
+impl From<ProcedureError> for CliError {
+    fn from(error: ProcedureError) -> Self {
+        let code = match error {
+            ProcedureError::Restore(error) => return error.into(),
+            ProcedureError::Revocations(error) => return error.into(),
+            ProcedureError::Config(error) => {
+                return Self::caused(&codes::CONFIG_WRONG, "nothing was restored", error);
+            }
+            ProcedureError::Watermarks { path, problem } => {
+                return CommandError::InputFile { path, problem }.into();
+            }
+            ProcedureError::ClockBehindBackup { now, .. }
+            | ProcedureError::ClockBeforeGenesis { now, .. } => {
+                let problem = error.to_string();
+                return CommandError::Argument { argument: "--clock", value: now.to_string(), problem }
+                    .into();
+            }
+            ProcedureError::ChainHead { .. } => &codes::CHAIN_HEAD_UNKNOWN,
+            ProcedureError::Uncovered { .. } => &codes::FLOORS_MISSING,
+            ProcedureError::TestRestore { .. } | ProcedureError::OldClusterRuns { .. } => {
+                &codes::OLD_CLUSTER_RUNS
+            }
+            ProcedureError::Scratch(_)
+            | ProcedureError::NeverJoined
+            | ProcedureError::Choice(_)
+            | ProcedureError::Register { .. } => &codes::RECOVERY_FAILED,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
 impl CliError {
     pub fn new(code: &'static Code, message: impl Into<String>) -> Self {
         Self::Plain { code, message: message.into() }
@@ -149,7 +177,7 @@ impl Failure for CliError {
             Self::SplitKey(SplitKeyError::NoKey(_) | SplitKeyError::Whole(_)) => &codes::BAD_ARGUMENT,
             Self::PublicKey(_) => &codes::BAD_ARGUMENT,
             Self::NotConfirmed { .. } => &codes::NOT_CONFIRMED,
-            Self::FloorsMissing | Self::Uncovered { .. } => &codes::FLOORS_MISSING,
+            Self::FloorsMissing => &codes::FLOORS_MISSING,
             Self::ChainHead { .. } => &codes::CHAIN_HEAD_UNKNOWN,
             Self::StillSigns { .. } => &codes::KEY_STILL_SIGNS,
             Self::NoValidator { .. } => &codes::NO_VALIDATOR,

@@ -1,25 +1,24 @@
 //! `interlock node`: formats and runs a guard node.
 
-mod recover;
 mod test_webhook;
 
 use crate::error::classify::stop_code;
 use crate::error::start::at_start;
 use crate::error::{CliError, codes};
+use crate::node_config::read;
 use crate::output::{self, OutputFormat};
 use crate::restore::old_cluster::require_no_test_restore;
+use crate::restore_aliases::{NodeRecoverArgs, recover};
 use crate::signing_history::parse_cluster_id;
 use clap::{Args, Subcommand};
+use interlock_command::config::check_identity;
 use interlock_command::config::location::ConfigKind;
-use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::{CommandError, Failure as _};
 use interlock_command::logging::args::ExportArgs;
 use interlock_command::logging::{self, LogFormat};
 use interlock_command::service::{as_service_user, notify_ready};
 use interlock_command::shutdown::{end_within, survive_hangup, wait_for_shutdown};
-use interlock_node::NodeConfig;
 use interlock_proto::Role;
-use recover::NodeRecoverArgs;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -76,7 +75,7 @@ pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
     match command {
         NodeCommand::Format(args) => format(args),
         NodeCommand::Start(args) => start(args).await,
-        NodeCommand::Recover(args) => recover::run(args).await,
+        NodeCommand::Recover(args) => recover(args).await,
         NodeCommand::TestWebhook(args) => test_webhook::run(args).await,
     }
 }
@@ -145,23 +144,6 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-pub(crate) fn read(path: &Path) -> Result<(ConfigFile, NodeConfig), CliError> {
-    let (file, mut config) = ConfigFile::read::<NodeConfig>(path)?;
-    config.check().map_err(|error| file.wrong(error.to_string()))?;
-    config.tls = config.tls.relative_to(file.directory());
-    require_tls(&file, &config.tls)?;
-    if let Some(token_file) = &mut config.metrics.token_file {
-        file.resolve(token_file);
-    }
-    for webhook in &mut config.webhook {
-        let files = [&mut webhook.ca_file, &mut webhook.token_file, &mut webhook.url_file];
-        files.into_iter().flatten().for_each(|named| file.resolve(named));
-    }
-    file.resolve(&mut config.data_dir);
-    file.require_parent("data_dir", &config.data_dir)?;
-    Ok((file, config))
-}
-
 /// Makes all checks that a start makes before it opens the data directory. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     as_service_user(path, &read(path)?.1.data_dir, || check_start(path))
@@ -182,29 +164,4 @@ fn check_start(path: &Path) -> Result<String, CliError> {
         output::note(&format!("warning: {}: webhook: {warning}", path.display()));
     }
     Ok(format!("{identity}, {} member(s)", config.member.len()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_relative_path_starts_at_the_configuration() {
-        let scratch = tempfile::tempdir().unwrap();
-        let text = "node_id = 1\ndata_dir = 'data'\ntls = { ca = 'ca', cert = 'cert', key = 'key' }\n\
-                    listen = { peers = '127.0.0.1:7400', clients = '127.0.0.1:7401' }\n\
-                    member = [{ id = 1, peer_address = '127.0.0.1:7400', client_address = '127.0.0.1:7401' }]\n\
-                    metrics = { token_file = 'metrics' }\n\
-                    webhook = { url_file = 'url', token_file = 'token', ca_file = 'roots' }\n";
-        for name in ["node.toml", "ca", "cert", "key"] {
-            std::fs::write(scratch.path().join(name), text).unwrap();
-        }
-        let (_, config) = read(&scratch.path().join("node.toml")).unwrap();
-        let at = |name: &str| scratch.path().join(name);
-        let found = [config.data_dir, config.tls.ca, config.tls.cert, config.tls.key];
-        assert_eq!(found, ["data", "ca", "cert", "key"].map(at));
-        let webhook = config.webhook[0].clone();
-        let found = [config.metrics.token_file, webhook.url_file, webhook.token_file, webhook.ca_file];
-        assert_eq!(found, ["metrics", "url", "token", "roots"].map(at).map(Some));
-    }
 }

@@ -42,7 +42,7 @@ pub(super) async fn run(args: &TestWebhookArgs) -> Result<(), CliError> {
 }
 
 async fn test_file(named: Option<&Path>) -> Result<String, CliError> {
-    let (file, config) = super::read(&ConfigKind::Node.path(named)?)?;
+    let (file, config) = crate::node_config::read(&ConfigKind::Node.path(named)?)?;
     interlock_node::test_webhook(&config).await.map_err(|error| match error {
         TestWebhookError::NotDelivered(_) => CliError::caused(&codes::WEBHOOK_TEST, FAILED, error),
         TestWebhookError::NotConfigured | TestWebhookError::Settings(_) => {

@@ -1,134 +1,24 @@
-//! `interlock restore`: creates a new cluster after the loss of a majority.
+//! The procedure of a restore: reads the saved state, gathers the sources, shows what they cover, and creates the
+//! cluster.
 //!
-//! The command can be repeated. It creates nothing before it knows how far each key signed, and before the operator has
-//! confirmed it.
+//! It can be repeated. It creates nothing before it knows how far each key signed.
 
-mod next_steps;
-pub(crate) mod old_cluster;
-mod origin;
-mod scripted;
-mod sources;
+pub(crate) mod error;
+pub mod next_steps;
+pub mod old_cluster;
+pub(crate) mod origin;
+pub(crate) mod scripted;
+pub(crate) mod sources;
 pub(crate) mod survey;
 
-pub(crate) use origin::Origin;
-pub(crate) use scripted::{SavedState, chain_positions};
-pub(crate) use sources::FloorFlags;
-
-use crate::confirm::ConfirmArgs;
-use crate::error::CliError;
-use crate::node;
-use crate::operator::reason;
-use crate::output::{self, OutputFormat};
-use clap::Args;
-use interlock_node::{NodeConfig, RestorePurpose};
-use next_steps::{Step, next_steps};
+use interlock_node::NodeConfig;
 use origin::OriginView;
-use serde::Serialize;
-use std::path::PathBuf;
-use survey::{KeyRow, Survey, UnknownKey};
+use survey::Survey;
 
-#[derive(Debug, Args)]
-pub(crate) struct RestoreArgs {
-    /// A backup, or the data directory of the surviving guard node, which must be stopped
-    #[arg(value_name = "BACKUP|DIR")]
-    pub(crate) from: PathBuf,
-    /// node.toml of the new cluster's first node, with a new data_dir and without cluster_id
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: PathBuf,
-    /// Create the cluster, once every key is covered; for the quarantine and the audit trail
-    #[arg(long)]
-    pub(crate) reason: Option<String>,
-    /// Practice: restore into a temporary directory, and delete it. The old cluster can run, and nothing changes there
-    #[arg(long)]
-    pub(crate) rehearse: bool,
-    #[command(flatten)]
-    pub(crate) confirm: ConfirmArgs,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-    #[command(flatten)]
-    pub(crate) floors: FloorFlags,
-}
-
-#[derive(Debug, Serialize)]
-struct RestoreView<'a> {
-    from: &'a OriginView,
-    /// For each key it is known how far it signed.
-    covered: bool,
-    keys: &'a [KeyRow],
-    unknown_keys: &'a [UnknownKey],
-    /// What the operator must first change in the configuration.
-    configuration: &'a [String],
-    /// ID of the new cluster. Null: nothing was created.
-    cluster_id: Option<String>,
-    /// A cluster was created, and not only as a test.
-    can_start: bool,
-    next_steps: Vec<Step>,
-}
-
-pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
-    args.reason.as_deref().map_or(Ok(()), reason)?;
-    let (_, config) = node::read(&args.config)?;
-    let origin = match args.from.is_dir() {
-        true => {
-            Origin::survivor(interlock_restore::survivor(&config.data_dir, &args.from).await?, &args.from)?
-        }
-        false => Origin::backup(&args.from)?,
-    };
-    let running = origin.running_nodes(&config).await;
-    let (evidence, survey) = origin.survey(&config, &args.floors).await?;
-    let before = &origin.view;
-    let configuration = required_changes(&config);
-    let view = |cluster_id, next_steps| RestoreView {
-        from: before,
-        covered: survey.uncovered() == 0,
-        keys: &survey.keys,
-        unknown_keys: &survey.unknown,
-        configuration: &configuration,
-        cluster_id,
-        can_start: false,
-        next_steps,
-    };
-    let is_for_people = args.output == OutputFormat::Table;
-    if is_for_people {
-        output::data(&render(before, &survey, &configuration))?;
-    }
-    let is_ready = survey.require_covered().is_ok();
-    if args.rehearse && is_ready {
-        let restored = origin.rehearse(&config, &evidence).await?;
-        output::note(
-            "the rehearsal passed; nothing was created. A real restore prints these steps. Do not follow them now",
-        );
-        let view = view(None, next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey));
-        return output::show(args.output, &view, |view| next_steps::render(&view.next_steps));
-    }
-    let Some(reason) = args.reason.as_deref().filter(|_| is_ready) else {
-        output::show(args.output, &view(None, Vec::new()), |_| String::new())?;
-        survey.require_covered()?;
-        let skipped = if survey.uncovered() > 0 { " or skipped" } else { "" };
-        output::note(&format!(
-            "every key is covered{skipped}; nothing was created. To create the cluster, add --reason TEXT"
-        ));
-        return Ok(());
-    };
-
-    let purpose = old_cluster::purpose(&running);
-    args.confirm.require_yes(&confirmation(before, &survey))?;
-    let restored = origin.create(purpose, &config, &evidence, reason)?;
-    let can_start = purpose == RestorePurpose::Recovery;
-    let steps = if can_start {
-        next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey)
-    } else {
-        next_steps::after_test(&config.data_dir)
-    };
-    if is_for_people {
-        output::note(&format!("created cluster {} with one node", restored.cluster));
-    }
-    let view = RestoreView { can_start, ..view(Some(restored.cluster.to_string()), steps) };
-    output::show(args.output, &view, |view| next_steps::render(&view.next_steps))
-}
+const NAMES_PER_LINE: usize = 8;
 
 /// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.
-fn required_changes(config: &NodeConfig) -> Vec<String> {
+pub fn required_changes(config: &NodeConfig) -> Vec<String> {
     let mut changes = Vec::new();
     if config.cluster_id.is_some() {
         changes.push("remove cluster_id: the new cluster gets a new ID".to_owned());
@@ -142,7 +32,8 @@ fn required_changes(config: &NodeConfig) -> Vec<String> {
     changes
 }
 
-fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
+/// What the state has, and how far each key signed, for people.
+pub fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
     let log_index =
         before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
     let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
@@ -156,10 +47,11 @@ fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> Str
     text
 }
 
-fn confirmation(before: &OriginView, survey: &Survey) -> String {
+/// What the operator must confirm before the cluster is created.
+pub fn confirmation(before: &OriginView, survey: &Survey) -> String {
     // The operator confirms each name, so none is left out.
     let signers = survey.signers(|_| true);
-    let lines: Vec<String> = signers.chunks(output::NAMES_PER_LINE).map(|names| names.join(", ")).collect();
+    let lines: Vec<String> = signers.chunks(NAMES_PER_LINE).map(|names| names.join(", ")).collect();
     format!(
         "This creates a new cluster that continues cluster {}.\n\
          - All old guard nodes are stopped and cannot start again.\n\

@@ -1,7 +1,7 @@
 //! The steps that remain for the operator after a restore, in order and with the values of this cluster.
 
-use crate::output::some_names;
-use crate::restore::survey::Survey;
+use super::NAMES_PER_LINE;
+use super::survey::Survey;
 use interlock_core::ClusterId;
 use interlock_core::text::word;
 use interlock_node::{NodeConfig, Roster};
@@ -13,7 +13,7 @@ const KEYS_SHOWN: usize = 10;
 
 /// One step. Programs rely on the JSON names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Step {
+pub struct Step {
     /// What to do, and where.
     text: String,
     /// Commands, or lines of a file.
@@ -24,8 +24,18 @@ fn step(text: impl Into<String>, lines: Vec<String>) -> Step {
     Step { text: text.into(), lines }
 }
 
+/// The first names of a list that grows with the fleet, and the number of the others.
+fn some_names(all: &[String]) -> String {
+    match all.split_at_checked(NAMES_PER_LINE) {
+        Some((first, others)) if !others.is_empty() => {
+            format!("{} and {} more", first.join(", "), others.len())
+        }
+        _ => all.join(", "),
+    }
+}
+
 /// The steps after a restore beside a running cluster.
-pub(super) fn after_test(data_dir: &Path) -> Vec<Step> {
+pub fn after_test(data_dir: &Path) -> Vec<Step> {
     let text = format!(
         "On this machine, delete {}: no node can start with it. For a real restore, first stop all signers and old guard nodes.",
         data_dir.display()
@@ -37,7 +47,7 @@ pub(super) fn after_test(data_dir: &Path) -> Vec<Step> {
 const PACKAGED: &str = "etc/interlock";
 
 /// Each step starts with the place where the operator must do it.
-pub(crate) fn next_steps(
+pub fn next_steps(
     cluster: ClusterId,
     file: &Path,
     config: &NodeConfig,
@@ -145,7 +155,7 @@ fn start_service(directory: &Path, file: &Path, config: &NodeConfig) -> Vec<Stri
     lines
 }
 
-pub(crate) fn render(steps: &[Step]) -> String {
+pub fn render(steps: &[Step]) -> String {
     let mut text = "\nNext steps:\n".to_owned();
     for (number, Step { text: what, lines }) in (1..).zip(steps) {
         text += &format!("\n{number}. {what}\n");

@@ -3,14 +3,18 @@
 //! A restore beside a running cluster is only a test. Its node never starts, even after the old cluster has stopped:
 //! the keys may have signed more than the sources of the restore showed.
 
-use crate::error::{CliError, codes};
-use crate::output;
+use super::error::ProcedureError;
 use interlock_client::{GuardEndpoint, RunningNodes, TlsFiles};
 use interlock_node::{RestorePurpose, Roster, TEST_RESTORE_FILE};
 use std::path::Path;
 
 /// Asks the members of the saved state, and says what it finds. `configured` stands in if the state names none.
-pub(crate) async fn find(roster: &Roster, configured: Vec<GuardEndpoint>, tls: &TlsFiles) -> RunningNodes {
+pub async fn find(
+    roster: &Roster,
+    configured: Vec<GuardEndpoint>,
+    tls: &TlsFiles,
+    note: fn(&str),
+) -> RunningNodes {
     let nodes = roster.members.as_ref().map_or(configured, |members| {
         members
             .iter()
@@ -20,13 +24,13 @@ pub(crate) async fn find(roster: &Roster, configured: Vec<GuardEndpoint>, tls: &
     let running = match tls.load() {
         Ok(tls) => RunningNodes::find(&nodes, &tls).await,
         Err(error) => {
-            output::note(&format!("warning: cannot ask whether the old guard nodes run: {error}"));
+            note(&format!("warning: cannot ask whether the old guard nodes run: {error}"));
             RunningNodes::default()
         }
     };
 
     if !running.ids.is_empty() {
-        output::note(&format!(
+        note(&format!(
             "warning: old guard node(s) {} still run: a restore needs them stopped",
             ids(&running)
         ));
@@ -35,37 +39,29 @@ pub(crate) async fn find(roster: &Roster, configured: Vec<GuardEndpoint>, tls: &
 }
 
 /// Decides what a restore is good for, and warns if it is only a test.
-pub(super) fn purpose(running: &RunningNodes) -> RestorePurpose {
+pub fn purpose(running: &RunningNodes, note: fn(&str)) -> RestorePurpose {
     if !running.have_quorum {
         return RestorePurpose::Recovery;
     }
-    output::note(
+    note(
         "warning: the old guard cluster still answers, so this restore is only a test. Its node can never start: see `interlock explain IL-0086`",
     );
     RestorePurpose::Test
 }
 
-pub(crate) fn require_no_test_restore(data_dir: &Path) -> Result<(), CliError> {
+pub fn require_no_test_restore(data_dir: &Path) -> Result<(), ProcedureError> {
     // A directory that cannot be read fails later, with its own error.
     if !data_dir.join(TEST_RESTORE_FILE).exists() {
         return Ok(());
     }
-    let message = format!(
-        "{} was restored while the old guard cluster ran, so it can lack later signatures: delete it, then restore again",
-        data_dir.display()
-    );
-    Err(CliError::new(&codes::OLD_CLUSTER_RUNS, message))
+    Err(ProcedureError::TestRestore { data_dir: data_dir.to_owned() })
 }
 
-pub(crate) fn require_no_quorum(running: &RunningNodes) -> Result<(), CliError> {
+pub fn require_no_quorum(running: &RunningNodes) -> Result<(), ProcedureError> {
     if !running.have_quorum {
         return Ok(());
     }
-    let message = format!(
-        "the old guard cluster still answers, and can approve signatures: guard node(s) {} run",
-        ids(running)
-    );
-    Err(CliError::new(&codes::OLD_CLUSTER_RUNS, message))
+    Err(ProcedureError::OldClusterRuns { ids: ids(running) })
 }
 
 fn ids(running: &RunningNodes) -> String {

@@ -1,12 +1,10 @@
 //! The state that a restore continues: a backup, or the data of a surviving guard node. All three commands that restore
 //! read it, gather their sources and create the cluster here.
 
+use super::error::ProcedureError;
 use super::old_cluster;
-use super::sources::{Evidence, FloorFlags};
+use super::sources::{Evidence, Sources};
 use super::survey::Survey;
-use crate::backup;
-use crate::error::{CliError, codes};
-use crate::output;
 use interlock_client::{GuardEndpoint, RunningNodes};
 use interlock_core::State;
 use interlock_core::text::word;
@@ -20,10 +18,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-pub(crate) struct Origin {
+/// Takes what an operator should know, but what stops no restore.
+#[derive(Debug, Clone, Copy)]
+pub struct Notes {
+    pub text: fn(&str),
+    /// Gets the pages of events that the new cluster has, and those that it lacks.
+    pub events: fn(&EventCoverage),
+}
+
+pub struct Origin {
+    pub(super) notes: Notes,
     pub(super) state: State,
-    pub(super) roster: Roster,
-    pub(super) view: OriginView,
+    pub roster: Roster,
+    pub view: OriginView,
     /// When the state was written. `None`: unknown.
     written_at: Option<SystemTime>,
     /// A data directory without any log entry.
@@ -39,7 +46,7 @@ enum EventSource {
 
 /// Programs rely on the JSON names.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct OriginView {
+pub struct OriginView {
     /// `backup` or `survivor`.
     pub(super) kind: &'static str,
     pub(super) cluster_id: String,
@@ -52,8 +59,7 @@ pub(super) struct OriginView {
 }
 
 impl Origin {
-    pub(crate) fn backup(file: &Path) -> Result<Self, CliError> {
-        let file = backup::open(file)?;
+    pub fn backup(file: BackupFile, notes: Notes) -> Self {
         let Backup { label, state } = file.backup.clone();
         let view = OriginView {
             kind: "backup",
@@ -63,18 +69,19 @@ impl Origin {
             doubt: None,
         };
         let written_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(label.saved_at_unix_seconds));
-        Ok(Self {
+        Self {
+            notes,
             state,
             roster: label.roster,
             view,
             written_at,
             is_empty_node: false,
             events: EventSource::Backup(Box::new(file)),
-        })
+        }
     }
 
     /// `directory` is where the survivor was read.
-    pub(crate) fn survivor(survivor: Survivor, directory: &Path) -> Result<Self, CliError> {
+    pub fn survivor(survivor: Survivor, directory: &Path, notes: Notes) -> Result<Self, ProcedureError> {
         // Such a directory does not name the old guard nodes, so a second restore could not ask whether they run.
         old_cluster::require_no_test_restore(directory)?;
 
@@ -88,6 +95,7 @@ impl Origin {
         let files = std::fs::read_dir(directory.join("log")).into_iter().flatten();
         let written_at = files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok()).max();
         Ok(Self {
+            notes,
             state: survivor.state,
             roster: survivor.roster,
             events: EventSource::Survivor(survivor.event_pages),
@@ -97,64 +105,62 @@ impl Origin {
         })
     }
 
-    pub(super) async fn running_nodes(&self, config: &NodeConfig) -> RunningNodes {
+    pub async fn running_nodes(&self, config: &NodeConfig) -> RunningNodes {
         let members = config.member.iter();
         let configured =
             members.map(|member| GuardEndpoint { id: member.id, address: member.client_address.clone() });
-        old_cluster::find(&self.roster, configured.collect(), &config.tls).await
+        old_cluster::find(&self.roster, configured.collect(), &config.tls, self.notes.text).await
     }
 
     /// Reads the sources that the operator names, and says what they show. Creates nothing.
-    pub(super) async fn survey(
+    pub async fn survey(
         &self,
         config: &NodeConfig,
-        flags: &FloorFlags,
-    ) -> Result<(Evidence, Survey), CliError> {
+        sources: &Sources,
+    ) -> Result<(Evidence, Survey), ProcedureError> {
         let revocations = interlock_node::check_revocations(&self.roster, &config.tls)?;
         if self.is_empty_node {
-            output::note(
+            (self.notes.text)(
                 "this guard node never started, or never joined its cluster, so its data has no keys. Use another node's data, or a backup",
             );
         } else {
-            output::note(&revocations.to_string());
+            (self.notes.text)(&revocations.to_string());
         }
         for signer in self.state.book().settings().in_maintenance() {
-            output::note(&format!(
+            (self.notes.text)(&format!(
                 "signer {signer} stays in maintenance, and gets no lease. To end that, run `interlock failover --allow {} --reason TEXT`",
                 word(signer)
             ));
         }
 
-        let mut evidence = flags.gather(&self.state, self.view.saved_at_unix_seconds).await?;
-        if !flags.confirm_jump {
+        let mut evidence = sources.gather(&self.state, self.view.saved_at_unix_seconds).await?;
+        if !sources.confirm_jump {
             let age = self.written_at.and_then(|written_at| written_at.elapsed().ok()).unwrap_or_default();
             evidence.push(FloorSource::Age { seconds: age.as_secs() }, "the age of this state".to_owned());
         }
         let survey = Survey::of(&self.state, &evidence)?;
-        survey.jump_warnings().iter().for_each(|warning| output::note(warning));
+        survey.jump_warnings().iter().for_each(|warning| (self.notes.text)(warning));
         Ok((evidence, survey))
     }
 
-    pub(super) fn create(
+    pub fn create(
         &self,
         purpose: RestorePurpose,
         config: &NodeConfig,
         evidence: &Evidence,
         reason: &str,
-    ) -> Result<Restored, CliError> {
+    ) -> Result<Restored, ProcedureError> {
         old_cluster::require_no_test_restore(&config.data_dir)?;
-        let member = config
-            .restored_member()
-            .map_err(|error| CliError::caused(&codes::CONFIG_WRONG, "nothing was restored", error))?;
+        let member = config.restored_member().map_err(ProcedureError::Config)?;
         let node = FirstNode { data_dir: config.data_dir.clone(), member };
         let restored = interlock_restore::restore(purpose, node, &self.state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
 
         match self.copy_events(&config.data_dir) {
-            Ok(events) => backup::warn_of_gaps(&events),
-            Err(error) => {
-                output::note(&format!("cannot write the older events, so reports will lack them: {error}"))
-            }
+            Ok(events) => (self.notes.events)(&events),
+            Err(error) => (self.notes.text)(&format!(
+                "cannot write the older events, so reports will lack them: {error}"
+            )),
         }
         Ok(restored)
     }
@@ -173,14 +179,12 @@ impl Origin {
     }
 
     /// Creates the cluster in a temporary directory, reads it back, and deletes it. So no client can ever meet it.
-    pub(super) async fn rehearse(
+    pub async fn rehearse(
         &self,
         config: &NodeConfig,
         evidence: &Evidence,
-    ) -> Result<Restored, CliError> {
-        let scratch = tempfile::tempdir().map_err(|error| {
-            CliError::caused(&codes::RECOVERY_FAILED, "cannot create a temporary directory", error)
-        })?;
+    ) -> Result<Restored, ProcedureError> {
+        let scratch = tempfile::tempdir().map_err(ProcedureError::Scratch)?;
         let config = NodeConfig { data_dir: scratch.path().join("node"), cluster_id: None, ..config.clone() };
         let restored = self.create(RestorePurpose::Test, &config, evidence, "rehearsal")?;
         interlock_restore::survivor(&config.data_dir, &config.data_dir).await?;
@@ -188,24 +192,24 @@ impl Origin {
     }
 
     /// The restore for scripts: it asks no question, and shows one line for each key.
-    pub(crate) async fn restore(
+    pub async fn restore(
         &self,
         config: &NodeConfig,
-        flags: &FloorFlags,
+        sources: &Sources,
         reason: &str,
-    ) -> Result<Restored, CliError> {
-        let (evidence, survey) = self.survey(config, flags).await?;
+    ) -> Result<Restored, ProcedureError> {
+        let (evidence, survey) = self.survey(config, sources).await?;
         survey.require_covered()?;
-        let purpose = old_cluster::purpose(&self.running_nodes(config).await);
+        let purpose = old_cluster::purpose(&self.running_nodes(config).await, self.notes.text);
         let restored = self.create(purpose, config, &evidence, reason)?;
         for (row, (_, record)) in survey.keys.iter().zip(restored.after.keys()) {
-            output::note(&row.restored(&record.state));
+            (self.notes.text)(&row.restored(&record.state));
         }
         if purpose == RestorePurpose::Test {
             return Ok(restored);
         }
 
-        output::note(&format!(
+        (self.notes.text)(&format!(
             "cluster {} continues as cluster {}, with one node; no key signs until you lift its quarantine",
             restored.before.cluster(),
             restored.cluster

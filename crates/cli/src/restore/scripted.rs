@@ -1,9 +1,10 @@
 //! The restore of the script: chooses the newest state, and finds statements for the keys that need one.
 
+use super::error::ProcedureError;
+use super::origin::{Notes, Origin};
+use super::render;
+use super::sources::Sources;
 use super::survey::Survey;
-use super::{FloorFlags, Origin, render};
-use crate::error::{CliError, codes};
-use crate::output;
 use futures::future::join_all;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::generic::GenericClaim;
@@ -12,7 +13,7 @@ use interlock_core::{
     Action, ChainIdentity, Claim, ClusterId, Command, KeyRecord, LogPosition, Reason, SignerId, State,
     Verdict, Watermark,
 };
-use interlock_node::{NodeConfig, RestorePurpose, Roster};
+use interlock_node::{BackupFile, NodeConfig, RestorePurpose, Roster};
 use interlock_restore::FloorSource;
 use interlock_signer::comet_rpc::CometNode;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,7 @@ use std::fmt::Display;
 use std::path::Path;
 
 /// A backup, or the data of a surviving guard node.
-pub(crate) struct SavedState {
+pub struct SavedState {
     origin: Origin,
     name: String,
     version: Version,
@@ -37,7 +38,7 @@ struct Version {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-enum ChoiceError {
+pub enum ChoiceError {
     #[error("no guard node has usable data: run `interlock setup --restore` again, with --backup FILE")]
     NoState,
     #[error(
@@ -48,16 +49,14 @@ enum ChoiceError {
 }
 
 impl SavedState {
-    pub(crate) fn backup(file: &Path) -> Result<Self, CliError> {
-        Ok(Self::new(Origin::backup(file)?, file.display().to_string(), None))
+    pub fn backup(file: BackupFile, name: String, notes: Notes) -> Self {
+        Self::new(Origin::backup(file, notes), name, None)
     }
 
-    pub(crate) async fn survivor(copy: &Path, name: String) -> Result<Self, CliError> {
+    pub async fn survivor(copy: &Path, name: String, notes: Notes) -> Result<Self, ProcedureError> {
         let survivor = interlock_restore::survivor(copy, copy).await?;
-        let Some(last) = survivor.last else {
-            return Err(CliError::new(&codes::RECOVERY_FAILED, "it never joined its cluster"));
-        };
-        Ok(Self::new(Origin::survivor(survivor, copy)?, name, Some(last.leader_id.term)))
+        let last = survivor.last.ok_or(ProcedureError::NeverJoined)?;
+        Ok(Self::new(Origin::survivor(survivor, copy, notes)?, name, Some(last.leader_id.term)))
     }
 
     fn new(origin: Origin, name: String, term: Option<u64>) -> Self {
@@ -71,29 +70,25 @@ impl SavedState {
         Self { origin, name, version }
     }
 
-    pub(crate) fn newest(mut all: Vec<Self>) -> Result<Self, CliError> {
+    pub fn newest(mut all: Vec<Self>) -> Result<Self, ProcedureError> {
         let versions: Vec<_> = all.iter().map(|saved| saved.version.clone()).collect();
-        let index =
-            newest(&versions).map_err(|error| CliError::new(&codes::RECOVERY_FAILED, error.to_string()))?;
-        Ok(all.swap_remove(index))
+        Ok(all.swap_remove(newest(&versions)?))
     }
 
-    pub(crate) fn state(&self) -> &State {
+    pub fn state(&self) -> &State {
         &self.origin.state
     }
 
     /// Repeats a registration that is newer than this state.
-    pub(crate) fn register(
+    pub fn register(
         &mut self,
         name: &str,
         added: &BTreeSet<SignerId>,
         reason: &str,
-    ) -> Result<(), CliError> {
-        let refused = |problem: &dyn Display| {
-            CliError::new(
-                &codes::RECOVERY_FAILED,
-                format!("cannot register the signers of {name}: {problem}"),
-            )
+    ) -> Result<(), ProcedureError> {
+        let refused = |problem: &dyn Display| ProcedureError::Register {
+            key: name.to_owned(),
+            problem: problem.to_string(),
         };
         let state = &mut self.origin.state;
         let found = state.keys().find(|(_, record)| record.name.as_str() == name);
@@ -112,48 +107,48 @@ impl SavedState {
         }
     }
 
-    pub(crate) fn roster(&self) -> &Roster {
+    pub fn roster(&self) -> &Roster {
         &self.origin.roster
     }
 
-    /// Adds statements about the chains of the keys that `flags` do not cover. `rpcs` has chain IDs, each with the URL
+    /// Adds statements about the chains of the keys that `sources` do not cover. `rpcs` has chain IDs, each with the URL
     /// of a node.
-    pub(crate) async fn add_statements(
+    pub async fn add_statements(
         &self,
-        flags: &mut FloorFlags,
+        sources: &mut Sources,
         rpcs: &BTreeSet<(&str, &str)>,
-    ) -> Result<(), CliError> {
-        let evidence = flags.gather(self.state(), self.origin.view.saved_at_unix_seconds).await?;
+    ) -> Result<(), ProcedureError> {
+        let evidence = sources.gather(self.state(), self.origin.view.saved_at_unix_seconds).await?;
         let uncovered = uncovered(&Survey::of(self.state(), &evidence)?);
-        add_sources(self.state(), &uncovered, flags, rpcs).await;
+        add_sources(self.state(), &uncovered, sources, rpcs, self.origin.notes.text).await;
         Ok(())
     }
 
-    /// Shows how far each key signed. Returns the names of the keys for which that is unknown.
-    pub(crate) async fn show(
+    /// Returns a text that shows how far each key signed, and the names of the keys for which that is unknown.
+    pub async fn survey(
         &self,
         config: &NodeConfig,
-        flags: &FloorFlags,
-    ) -> Result<BTreeSet<String>, CliError> {
-        let (_, survey) = self.origin.survey(config, flags).await?;
-        output::data(&format!("\nFrom {}: {}", self.name, render(&self.origin.view, &survey, &[])))?;
-        Ok(uncovered(&survey))
+        sources: &Sources,
+    ) -> Result<(String, BTreeSet<String>), ProcedureError> {
+        let (_, survey) = self.origin.survey(config, sources).await?;
+        let text = format!("From {}: {}", self.name, render(&self.origin.view, &survey, &[]));
+        Ok((text, uncovered(&survey)))
     }
 
-    pub(crate) async fn rehearse(&self, config: &NodeConfig, flags: &FloorFlags) -> Result<(), CliError> {
-        let (evidence, _) = self.origin.survey(config, flags).await?;
+    pub async fn rehearse(&self, config: &NodeConfig, sources: &Sources) -> Result<(), ProcedureError> {
+        let (evidence, _) = self.origin.survey(config, sources).await?;
         self.origin.rehearse(config, &evidence).await.map(drop)
     }
 
     /// Asks the chains and the clock again: the operator may have switched a signer off only after reading the plan.
-    pub(crate) async fn create(
+    pub async fn create(
         &self,
         config: &NodeConfig,
-        flags: &FloorFlags,
+        sources: &Sources,
         reason: &str,
-    ) -> Result<ClusterId, CliError> {
+    ) -> Result<ClusterId, ProcedureError> {
         super::old_cluster::require_no_quorum(&self.origin.running_nodes(config).await)?;
-        let (evidence, survey) = self.origin.survey(config, flags).await?;
+        let (evidence, survey) = self.origin.survey(config, sources).await?;
         survey.require_covered()?;
         Ok(self.origin.create(RestorePurpose::Recovery, config, &evidence, reason)?.cluster)
     }
@@ -163,30 +158,32 @@ impl SavedState {
 async fn add_sources(
     state: &State,
     keys: &BTreeSet<String>,
-    flags: &mut FloorFlags,
+    sources: &mut Sources,
     rpcs: &BTreeSet<(&str, &str)>,
+    note: fn(&str),
 ) {
     let mut chains = BTreeSet::new();
     for (_, record) in state.keys().filter(|(_, record)| keys.contains(record.name.as_str())) {
-        flags.clock |= matches!(*record.chain, ChainIdentity::Ethereum { .. });
+        sources.clock |= matches!(*record.chain, ChainIdentity::Ethereum { .. });
         chains.insert(record.chain.name().into_owned());
     }
 
     let needed = rpcs.iter().filter(|(chain_id, _)| chains.contains(*chain_id));
-    let usable = join_all(needed.map(|(chain_id, url)| usable_rpc(chain_id, url))).await;
-    flags.comet_rpc.extend(usable.into_iter().flatten());
+    let usable = join_all(needed.map(|(chain_id, url)| usable_rpc(chain_id, url, note))).await;
+    sources.comet_rpc.extend(usable.into_iter().flatten());
 }
 
 /// The positions to import into these keys of a cluster that runs, by name. They have the checks and the margin of a
 /// restore. A key has none unless a statement about its chain covers it.
-pub(crate) async fn chain_positions(
+pub async fn chain_positions(
     state: &State,
     keys: &BTreeSet<String>,
-    mut flags: FloorFlags,
+    mut sources: Sources,
     rpcs: &BTreeSet<(&str, &str)>,
-) -> Result<BTreeMap<String, Claim>, CliError> {
-    add_sources(state, keys, &mut flags, rpcs).await;
-    let evidence = flags.gather(state, None).await?;
+    note: fn(&str),
+) -> Result<BTreeMap<String, Claim>, ProcedureError> {
+    add_sources(state, keys, &mut sources, rpcs, note).await;
+    let evidence = sources.gather(state, None).await?;
     let outlook = interlock_restore::outlook(state, &evidence.sources)?;
 
     let mut positions = BTreeMap::new();
@@ -200,10 +197,9 @@ pub(crate) async fn chain_positions(
             }
             match covers {
                 Ok(()) => drop(positions.insert(record.name.to_string(), floor_of(record))),
-                Err(doubt) => output::note(&format!(
-                    "key {}: not used: {}: {doubt}",
-                    record.name, evidence.from[*index]
-                )),
+                Err(doubt) => {
+                    note(&format!("key {}: not used: {}: {doubt}", record.name, evidence.from[*index]))
+                }
             }
         }
     }
@@ -229,17 +225,17 @@ fn uncovered(survey: &Survey) -> BTreeSet<String> {
     survey.keys.iter().filter(|key| !key.covered).map(|key| key.key_name.clone()).collect()
 }
 
-async fn usable_rpc(chain_id: &str, url: &str) -> Option<String> {
+async fn usable_rpc(chain_id: &str, url: &str, note: fn(&str)) -> Option<String> {
     let node = CometNode::at(url).ok()?;
     let problem = match node.head().await {
         Ok(head) if head.chain_id == chain_id => {
-            output::note(&format!("{chain_id}: its height comes from {node}, which the witness uses"));
+            note(&format!("{chain_id}: its height comes from {node}, which the witness uses"));
             return Some(url.to_owned());
         }
         Ok(head) => format!("it is a node of {:?}", head.chain_id),
         Err(problem) => problem,
     };
-    output::note(&format!("{chain_id}: cannot use {node}: {problem}"));
+    note(&format!("{chain_id}: cannot use {node}: {problem}"));
     None
 }
 

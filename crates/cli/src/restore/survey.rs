@@ -1,13 +1,12 @@
 //! Shows how far each key signed before the loss of a majority, and which information is still missing.
 
+use super::error::ProcedureError;
 use super::sources::Evidence;
-use crate::error::CliError;
-use crate::output::table;
-use crate::signing_history::parse_root;
+use interlock_command::output::table;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::text::word;
 use interlock_core::{
-    ChainIdentity, Claim, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
+    ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
 use interlock_messages::ethereum::Network;
 use interlock_restore::{Doubt, FloorSource, KeyFloor, Outlook};
@@ -19,7 +18,7 @@ const ALIKE_SHOWN: usize = 3;
 
 /// One key. Programs rely on the JSON names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct KeyRow {
+pub struct KeyRow {
     pub(crate) key_name: String,
     key_id: String,
     protocol: String,
@@ -59,7 +58,7 @@ pub(crate) struct KeyRow {
 
 /// A key that a signer used, but that is missing in the backup or the survivor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct UnknownKey {
+pub struct UnknownKey {
     pub(crate) key_id: String,
     /// How far the key signed, according to the given local watermarks.
     pub(crate) signed_position: String,
@@ -67,13 +66,13 @@ pub(crate) struct UnknownKey {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Survey {
-    pub(crate) keys: Vec<KeyRow>,
-    pub(crate) unknown: Vec<UnknownKey>,
+pub struct Survey {
+    pub keys: Vec<KeyRow>,
+    pub unknown: Vec<UnknownKey>,
 }
 
 impl Survey {
-    pub(crate) fn of(before: &State, evidence: &Evidence) -> Result<Self, CliError> {
+    pub(crate) fn of(before: &State, evidence: &Evidence) -> Result<Self, ProcedureError> {
         let Outlook { after, keys } = interlock_restore::outlook(before, &evidence.sources)?;
         let row = |floor: &KeyFloor| {
             let row = KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from);
@@ -105,7 +104,7 @@ impl Survey {
         Ok(Self { keys: keys.iter().filter_map(row).collect(), unknown: unknown.collect() })
     }
 
-    pub(crate) fn uncovered(&self) -> usize {
+    pub fn uncovered(&self) -> usize {
         self.keys.iter().filter(|key| !key.covered).count()
     }
 
@@ -138,7 +137,7 @@ impl Survey {
     }
 
     /// Fails if a key is neither covered nor skipped. The error names the options that would cover it.
-    pub(crate) fn require_covered(&self) -> Result<(), CliError> {
+    pub fn require_covered(&self) -> Result<(), ProcedureError> {
         let Some(first) = self.keys.iter().find(|key| !key.covered && !key.is_skipped) else { return Ok(()) };
         let KeyRow { key_name, not_enough, missing, .. } = first;
         let why: String = not_enough.iter().map(|doubt| format!("; {doubt}")).collect();
@@ -152,7 +151,7 @@ impl Survey {
         } else {
             String::new()
         };
-        Err(CliError::Uncovered {
+        Err(ProcedureError::Uncovered {
             uncovered: self.uncovered(),
             keys: self.keys.len(),
             first: format!("{key_name}{why}; add {}{skip}", missing.join(", or ")),
@@ -259,8 +258,8 @@ impl KeyRow {
 
 /// The name of an Ethereum network. If it has none, the start of its root, because the root is too long for a table.
 fn chain_text(chain_id: &str) -> String {
-    let Some(root) = parse_root(chain_id) else { return chain_id.to_owned() };
-    let network = Network::of_chain(root);
+    let Ok(root) = hex::FromHex::from_hex(chain_id) else { return chain_id.to_owned() };
+    let network = Network::of_chain(Digest(root));
     network.map_or_else(|| format!("{}...", &chain_id[..8]), |network| network.name().to_owned())
 }
 

@@ -1,7 +1,6 @@
 //! What the survey shows about keys after a loss.
 
 use super::*;
-use interlock_core::Digest;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::command::AddKey;
 use interlock_core::ethereum::ClaimedEpochs;
@@ -261,7 +260,7 @@ fn one_key_without_a_source_is_enough_to_refuse() {
     for open in names {
         let survey =
             survey(&state, names.iter().filter(|name| **name != open).map(|name| head(name, 50)).collect());
-        let Err(CliError::Uncovered { uncovered, keys, first }) = survey.require_covered() else {
+        let Err(ProcedureError::Uncovered { uncovered, keys, first }) = survey.require_covered() else {
             panic!("{open} is not covered")
         };
         assert_eq!((uncovered, keys, survey.uncovered()), (1, 3, 1));

@@ -1,5 +1,6 @@
 //! What a restore tells the operator before it creates the cluster, and afterwards.
 
+use super::next_steps::next_steps;
 use super::survey::tests::{CLUSTER, comet, export, state, survey, watermark};
 use super::*;
 use interlock_core::{ClusterId, KeyId, StateName};

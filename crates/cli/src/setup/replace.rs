@@ -111,9 +111,9 @@ async fn read_state(
 ) -> Result<(Backup, BTreeSet<String>), CliError> {
     let mut running = BTreeSet::new();
     if let Some(file) = &args.backup {
-        let backup = crate::backup::open(file)?.backup;
+        let backup = crate::backup_file::open(file)?.backup;
         let (_, config) = operator_config(operator)?;
-        let nodes = old_cluster::find(&backup.label.roster, config.guard, &config.tls).await;
+        let nodes = old_cluster::find(&backup.label.roster, config.guard, &config.tls, output::note).await;
         if !args.rehearse {
             old_cluster::require_no_quorum(&nodes)?;
             running.extend(nodes.ids.iter().map(u64::to_string));

@@ -49,7 +49,7 @@ pub fn product() -> std::io::Result<PathBuf> {
 
 /// The ID in the configuration of a guard node.
 pub fn node_id(config: &Path) -> Result<u64, CliError> {
-    Ok(crate::node::read(config)?.1.node_id)
+    Ok(crate::node_config::read(config)?.1.node_id)
 }
 
 /// Replaces this process by `interlock-chaos`. Returns only if that fails.

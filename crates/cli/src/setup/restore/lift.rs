@@ -9,7 +9,8 @@ use crate::error::CliError;
 use crate::operator::connect;
 use crate::output;
 use crate::pki::read_file;
-use crate::restore::{FloorFlags, chain_positions};
+use crate::restore::scripted::chain_positions;
+use crate::restore_flags::FloorFlags;
 use crate::setup::write;
 use interlock_client::{KeyState, OperatorClient, OperatorError};
 use interlock_core::text::word;
@@ -40,7 +41,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, args: StepArgs) ->
     let mut waiting = Vec::new();
     if !lacking.is_empty() {
         // The other keys must start even if a chain does not answer.
-        if let Err(error) = lift.state_chains(&lacking, args.floors).await {
+        if let Err(error) = lift.state_chains(&lacking, &args.floors).await {
             waiting.push(format!("a chain was not stated: {error}\n"));
         }
         refused = lift.all().await?;
@@ -103,14 +104,15 @@ impl Lift<'_> {
             && lost_signers(self.fleet, key) == key.awaited_signers
     }
 
-    async fn state_chains(&self, keys: &[&v1::Key], mut flags: FloorFlags) -> Result<(), CliError> {
+    async fn state_chains(&self, keys: &[&v1::Key], flags: &FloorFlags) -> Result<(), CliError> {
         let bytes = self.client.download_state().await?.into_bytes().await?;
         let state = Backup::decode(&bytes).map_err(CliError::answer)?.state;
         let jump_confirmed = flags.confirm_jump;
+        let mut sources = flags.read()?;
         // They can disprove a statement.
-        flags.watermarks.extend(self.fleet.state_directories(false));
+        sources.watermarks.extend(self.fleet.state_directories(false));
         let names = keys.iter().map(|key| key.name.clone()).collect();
-        let positions = chain_positions(&state, &names, flags, &self.fleet.rpcs()).await?;
+        let positions = chain_positions(&state, &names, sources, &self.fleet.rpcs(), output::note).await?;
 
         let imports = keys.iter().filter_map(|key| {
             Some(v1::ImportClaimRequest {

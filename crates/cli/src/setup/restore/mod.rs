@@ -185,7 +185,7 @@ pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
     args::check_setup(args, &context.issued)?;
     read_machines()?;
     if let Some(file) = &args.one.backup {
-        let roster = crate::backup::open(file)?.backup.label.roster;
+        let roster = crate::backup_file::open(file)?.backup.label.roster;
         output::note(&interlock_node::check_revocations(&roster, &context.tls)?.to_string());
     }
     args.one.like.as_deref().map(replace::read_settings).transpose()?;
@@ -253,7 +253,7 @@ async fn stop(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(
     let stops = !args.rehearse && !continues;
     if stops {
         let guards = operator_config(&context.operator)?.1.guard;
-        let running = old_cluster::find(&Roster::default(), guards.clone(), &context.tls).await;
+        let running = old_cluster::find(&Roster::default(), guards.clone(), &context.tls, output::note).await;
         old_cluster::require_no_quorum(&running)?;
         fleet.require_no_cluster(guards.len(), earlier.as_ref())?;
         output::note(&format!("stopping and disabling {} service(s)", fleet.services.len()));

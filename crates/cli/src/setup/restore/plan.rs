@@ -4,11 +4,13 @@ use super::fleet::{Fleet, Gap, Service, Unit};
 use super::layout::{Install, Layout, NewCluster};
 use super::services::{self, Action};
 use super::{CLUSTER_FILE, CONTINUES_FILE, Context, RestoreError, StepArgs, added, attestation};
+use crate::backup_file;
 use crate::error::CliError;
 use crate::operator::{connect, operator_config};
 use crate::output;
 use crate::pki::{self, read_file};
-use crate::restore::SavedState;
+use crate::restore::scripted::SavedState;
+use crate::restore_command::NOTES;
 use crate::script::on_machine;
 use crate::setup::like::{Files, text};
 use crate::setup::one_machine::Present;
@@ -38,9 +40,11 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
     let layout = Layout::new(context, fleet, &mut now, args.secrets.as_deref())?;
     let config = first_config(context, &layout)?;
 
-    args.floors.watermarks.extend(fleet.state_directories(!args.rehearse));
-    saved.add_statements(&mut args.floors, &fleet.rpcs()).await?;
-    let waiting = saved.show(&config, &args.floors).await?;
+    let mut sources = args.floors.read()?;
+    sources.watermarks.extend(fleet.state_directories(!args.rehearse));
+    saved.add_statements(&mut sources, &fleet.rpcs()).await?;
+    let (survey, waiting) = saved.survey(&config, &sources).await?;
+    output::data(&format!("\n{survey}"))?;
     let newer = added::keys(fleet, &now.keys, &context.valid_owners());
     if !newer.is_empty() {
         output::data(&format!("These keys are newer than this state, and will wait: {}\n", names(&newer)))?;
@@ -51,13 +55,14 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
             + &attestation::render(fleet, &gaps, &now.keys)),
     )?;
     args.floors.skipped_keys.extend(waiting);
+    sources.skipped_keys = args.floors.skipped()?;
     if args.rehearse {
-        saved.rehearse(&config, &args.floors).await?;
+        saved.rehearse(&config, &sources).await?;
         return end_rehearsal(&gaps, &args.floors.skipped_keys);
     }
 
     let attestation = attestation::take(&args, &gaps)?;
-    now.cluster = Some(saved.create(&config, &args.floors, &attestation).await?);
+    now.cluster = Some(saved.create(&config, &sources, &attestation).await?);
     let layout = Layout::new(context, fleet, &mut now, args.secrets.as_deref())?;
     write_directories(context, &layout)?;
     update_operator(context, &layout.cluster)?;
@@ -149,19 +154,22 @@ fn end_rehearsal(gaps: &BTreeMap<String, Gap>, waiting: &[String]) -> Result<(),
 
 async fn newest_state(context: &Context<'_>, fleet: &Fleet) -> Result<SavedState, CliError> {
     let setup = &context.setup.one;
-    let mut all = Vec::from_iter(setup.backup.as_deref().map(SavedState::backup).transpose()?);
+    let mut all = Vec::new();
+    if let Some(file) = &setup.backup {
+        all.push(SavedState::backup(backup_file::open(file)?, file.display().to_string(), NOTES));
+    }
     for node in fleet.of(Unit::Node) {
         let has_data = node.copy.read_dir().is_ok_and(|mut files| files.next().is_some());
         if !has_data || setup.lost.iter().any(|lost| lost == node.name()) {
             continue;
         }
         let name = format!("{} on {}", node.owner, node.host);
-        match SavedState::survivor(&node.copy, name.clone()).await {
+        match SavedState::survivor(&node.copy, name.clone(), NOTES).await {
             Ok(saved) => all.push(saved),
             Err(error) => output::note(&format!("{name} has no usable data: {error}")),
         }
     }
-    SavedState::newest(all)
+    Ok(SavedState::newest(all)?)
 }
 
 fn present<'a>(context: &'a Context<'_>, saved: &SavedState) -> Result<Present<'a>, CliError> {
