@@ -20,7 +20,7 @@ use crate::manual::{CompletionsArgs, ManArgs};
 use crate::node::NodeCommand;
 use crate::pki::args::PkiCommand;
 use crate::plan::PlanArgs;
-use crate::restore_command::RestoreArgs;
+use crate::restore::RestoreArgs;
 use crate::setup::args::SetupArgs;
 use crate::setup::restore::StepArgs;
 use crate::status::StatusArgs;

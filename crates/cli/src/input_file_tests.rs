@@ -3,7 +3,7 @@
 
 use crate::error::CliError;
 use crate::operator::OperatorConfig;
-use crate::restore_flags::FloorFlags;
+use crate::restore::flags::FloorFlags;
 use crate::setup::tests::configurations_from;
 use crate::signing_history::read_interchange;
 use interlock_command::config::ConfigFile;

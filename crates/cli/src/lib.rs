@@ -41,9 +41,6 @@ mod output;
 mod pki;
 mod plan;
 mod restore;
-mod restore_aliases;
-mod restore_command;
-mod restore_flags;
 mod script;
 #[cfg(test)]
 mod settings_tests;
@@ -111,7 +108,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Cluster(command) => cluster::run(&command).await,
         Command::Audit(command) => audit::run(&command).await,
         Command::Backup(command) => backup::run(&command).await,
-        Command::Restore(args) => restore_command::run(&args).await,
+        Command::Restore(args) => restore::run(&args).await,
         Command::RestoreStep(args) => Box::pin(setup::restore::step(args)).await,
         Command::KeyTask(args) => Box::pin(key_task::run(&args)).await,
         Command::KeyProbe(command) => key_task::probe::run(&command).await,

@@ -5,13 +5,21 @@
 //!
 //! `sources` lists what can be known, `signatures` checks statements against it, and `floors` turns the sources into
 //! the reports and statements of each key. The approval rules alone decide when a key signs again (R39).
+//! `procedure` reads the files and asks the chains for the commands that restore.
 
 mod compare;
 mod floors;
+mod procedure;
 mod signatures;
 mod sources;
 
 pub use floors::{FloorError, KeyFloor};
+pub use procedure::error::ProcedureError;
+pub use procedure::origin::{Notes, Origin, OriginView};
+pub use procedure::scripted::{ChoiceError, SavedState, chain_positions};
+pub use procedure::sources::{Evidence, Sources};
+pub use procedure::survey::{KeyRow, Survey, UnknownKey};
+pub use procedure::{confirmation, next_steps, old_cluster, render, required_changes};
 pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 
 use interlock_core::text::TextError;

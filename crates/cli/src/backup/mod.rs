@@ -8,7 +8,7 @@ use crate::backup_file::{date, open, warn_of_gaps};
 use crate::error::CliError;
 use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output::{self, OutputFormat};
-use crate::restore_aliases::{BackupRestoreArgs, restore_backup};
+use crate::restore::aliases::{BackupRestoreArgs, restore_backup};
 use clap::{Args, Subcommand};
 use interlock_core::ClusterId;
 use interlock_disk::RealDisk;

@@ -6,7 +6,6 @@ pub(crate) mod start;
 pub(crate) use interlock_command::error::codes;
 
 use crate::pki::PkiError;
-use crate::restore::error::ProcedureError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::OperatorError;
 use interlock_command::config::ConfigError;
@@ -17,6 +16,7 @@ use interlock_demos::DemoError;
 use interlock_node::{BackupError, FormatError, RevocationError};
 use interlock_proto::ConversionError;
 use interlock_report::AuditError;
+use interlock_restore::ProcedureError;
 use interlock_restore::RestoreError;
 use interlock_signer::{KeyError, SharesError, SplitKeyError};
 use std::fmt::Display;

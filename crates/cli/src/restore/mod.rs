@@ -1,66 +1,124 @@
-//! The procedure of a restore: reads the saved state, gathers the sources, shows what they cover, and creates the
-//! cluster.
+//! `interlock restore`: creates a new cluster after the loss of a majority.
 //!
-//! It can be repeated. It creates nothing before it knows how far each key signed.
+//! The command can be repeated. It creates nothing before the operator has confirmed it.
 
-pub(crate) mod error;
-pub mod next_steps;
-pub mod old_cluster;
-pub(crate) mod origin;
-pub(crate) mod scripted;
-pub(crate) mod sources;
-pub(crate) mod survey;
+pub(crate) mod aliases;
+pub(crate) mod flags;
 
-use interlock_node::NodeConfig;
-use origin::OriginView;
-use survey::Survey;
+use crate::backup_file;
+use crate::confirm::ConfirmArgs;
+use crate::error::CliError;
+use crate::node_config;
+use crate::operator::reason;
+use crate::output::{self, OutputFormat};
+use crate::restore::flags::FloorFlags;
+use clap::Args;
+use interlock_node::RestorePurpose;
+use interlock_restore::next_steps::{self, Step, next_steps};
+use interlock_restore::{KeyRow, UnknownKey};
+use interlock_restore::{Notes, Origin, OriginView};
+use interlock_restore::{confirmation, old_cluster, render, required_changes};
+use serde::Serialize;
+use std::path::PathBuf;
 
-const NAMES_PER_LINE: usize = 8;
+pub(crate) const NOTES: Notes = Notes { text: output::note, events: backup_file::warn_of_gaps };
 
-/// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.
-pub fn required_changes(config: &NodeConfig) -> Vec<String> {
-    let mut changes = Vec::new();
-    if config.cluster_id.is_some() {
-        changes.push("remove cluster_id: the new cluster gets a new ID".to_owned());
-    }
-    if std::fs::read_dir(&config.data_dir).is_ok_and(|mut entries| entries.next().is_some()) {
-        changes.push(format!("set data_dir to a new directory: {} has data", config.data_dir.display()));
-    }
-    if !config.member.iter().any(|member| member.id == config.node_id) {
-        changes.push(format!("add a [[member]] section with the addresses of node {}", config.node_id));
-    }
-    changes
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// A backup, or the data directory of the surviving guard node, which must be stopped
+    #[arg(value_name = "BACKUP|DIR")]
+    pub(crate) from: PathBuf,
+    /// node.toml of the new cluster's first node, with a new data_dir and without cluster_id
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Create the cluster, once every key is covered; for the quarantine and the audit trail
+    #[arg(long)]
+    pub(crate) reason: Option<String>,
+    /// Practice: restore into a temporary directory, and delete it. The old cluster can run, and nothing changes there
+    #[arg(long)]
+    pub(crate) rehearse: bool,
+    #[command(flatten)]
+    pub(crate) confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+    #[command(flatten)]
+    pub(crate) floors: FloorFlags,
 }
 
-/// What the state has, and how far each key signed, for people.
-pub fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
-    let log_index =
-        before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
-    let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
-    if let Some(doubt) = &before.doubt {
-        text += &format!("This data may be wrong. Use another node's data if possible: {doubt}\n");
-    }
-    text += &survey.render();
-    for change in configuration {
-        text += &format!("In the configuration, {change}\n");
-    }
-    text
+#[derive(Debug, Serialize)]
+struct RestoreView<'a> {
+    from: &'a OriginView,
+    /// For each key it is known how far it signed.
+    covered: bool,
+    keys: &'a [KeyRow],
+    unknown_keys: &'a [UnknownKey],
+    /// What the operator must first change in the configuration.
+    configuration: &'a [String],
+    /// ID of the new cluster. Null: nothing was created.
+    cluster_id: Option<String>,
+    /// A cluster was created, and not only as a test.
+    can_start: bool,
+    next_steps: Vec<Step>,
 }
 
-/// What the operator must confirm before the cluster is created.
-pub fn confirmation(before: &OriginView, survey: &Survey) -> String {
-    // The operator confirms each name, so none is left out.
-    let signers = survey.signers(|_| true);
-    let lines: Vec<String> = signers.chunks(NAMES_PER_LINE).map(|names| names.join(", ")).collect();
-    format!(
-        "This creates a new cluster that continues cluster {}.\n\
-         - All old guard nodes are stopped and cannot start again.\n\
-         - All signers are stopped: {}, and each signer that was added after this {}.",
-        before.cluster_id,
-        lines.join(",\n  "),
-        before.kind
-    )
-}
+pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
+    args.reason.as_deref().map_or(Ok(()), reason)?;
+    let (_, config) = node_config::read(&args.config)?;
+    let origin = if args.from.is_dir() {
+        let survivor = interlock_restore::survivor(&config.data_dir, &args.from).await?;
+        Origin::survivor(survivor, &args.from, NOTES)?
+    } else {
+        Origin::backup(backup_file::open(&args.from)?, NOTES)
+    };
+    let running = origin.running_nodes(&config).await;
+    let (evidence, survey) = origin.survey(&config, &args.floors.read()?).await?;
+    let before = &origin.view;
+    let configuration = required_changes(&config);
+    let view = |cluster_id, next_steps| RestoreView {
+        from: before,
+        covered: survey.uncovered() == 0,
+        keys: &survey.keys,
+        unknown_keys: &survey.unknown,
+        configuration: &configuration,
+        cluster_id,
+        can_start: false,
+        next_steps,
+    };
+    let is_for_people = args.output == OutputFormat::Table;
+    if is_for_people {
+        output::data(&render(before, &survey, &configuration))?;
+    }
+    let is_ready = survey.require_covered().is_ok();
+    if args.rehearse && is_ready {
+        let restored = origin.rehearse(&config, &evidence).await?;
+        output::note(
+            "the rehearsal passed; nothing was created. A real restore prints these steps. Do not follow them now",
+        );
+        let view = view(None, next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey));
+        return output::show(args.output, &view, |view| next_steps::render(&view.next_steps));
+    }
+    let Some(reason) = args.reason.as_deref().filter(|_| is_ready) else {
+        output::show(args.output, &view(None, Vec::new()), |_| String::new())?;
+        survey.require_covered()?;
+        let skipped = if survey.uncovered() > 0 { " or skipped" } else { "" };
+        output::note(&format!(
+            "every key is covered{skipped}; nothing was created. To create the cluster, add --reason TEXT"
+        ));
+        return Ok(());
+    };
 
-#[cfg(test)]
-mod tests;
+    let purpose = old_cluster::purpose(&running, output::note);
+    args.confirm.require_yes(&confirmation(before, &survey))?;
+    let restored = origin.create(purpose, &config, &evidence, reason)?;
+    let can_start = purpose == RestorePurpose::Recovery;
+    let steps = if can_start {
+        next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey)
+    } else {
+        next_steps::after_test(&config.data_dir)
+    };
+    if is_for_people {
+        output::note(&format!("created cluster {} with one node", restored.cluster));
+    }
+    let view = RestoreView { can_start, ..view(Some(restored.cluster.to_string()), steps) };
+    output::show(args.output, &view, |view| next_steps::render(&view.next_steps))
+}

@@ -2,7 +2,7 @@
 
 use crate::error::CliError;
 use crate::operator::wrong_option;
-use crate::restore_flags::FloorFlags;
+use crate::restore::flags::FloorFlags;
 use crate::setup::args::{SetupArgs, SignerArg};
 use clap::{Args, ValueEnum};
 use interlock_core::SignerId;

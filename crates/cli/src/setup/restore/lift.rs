@@ -9,14 +9,14 @@ use crate::error::CliError;
 use crate::operator::connect;
 use crate::output;
 use crate::pki::read_file;
-use crate::restore::scripted::chain_positions;
-use crate::restore_flags::FloorFlags;
+use crate::restore::flags::FloorFlags;
 use crate::setup::write;
 use interlock_client::{KeyState, OperatorClient, OperatorError};
 use interlock_core::text::word;
 use interlock_core::{ClusterId, Protocol};
 use interlock_node::Backup;
 use interlock_proto::v1;
+use interlock_restore::chain_positions;
 use std::collections::BTreeSet;
 
 /// Ethereum keys can be thousands.

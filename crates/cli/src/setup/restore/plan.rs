@@ -9,8 +9,7 @@ use crate::error::CliError;
 use crate::operator::{connect, operator_config};
 use crate::output;
 use crate::pki::{self, read_file};
-use crate::restore::scripted::SavedState;
-use crate::restore_command::NOTES;
+use crate::restore::NOTES;
 use crate::script::on_machine;
 use crate::setup::like::{Files, text};
 use crate::setup::one_machine::Present;
@@ -18,6 +17,7 @@ use crate::setup::{create_directory, make_directory, replace, write, write_error
 use interlock_client::KeyState;
 use interlock_node::NodeConfig;
 use interlock_proto::{Role, v1};
+use interlock_restore::SavedState;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// In `run`: what the operator has attested.

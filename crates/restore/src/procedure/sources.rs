@@ -3,11 +3,11 @@
 //! A time is converted to a position of the chain: at each moment, an Ethereum network is in exactly one epoch.
 
 use super::error::ProcedureError;
+use crate::{FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
 use interlock_core::{ChainIdentity, Digest, KeyName, State};
 use interlock_disk::RealDisk;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network};
-use interlock_restore::{FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_signer::{FoundWatermark, comet_rpc, read_watermarks};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -5,6 +5,7 @@ use super::origin::{Notes, Origin};
 use super::render;
 use super::sources::Sources;
 use super::survey::Survey;
+use crate::FloorSource;
 use futures::future::join_all;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::generic::GenericClaim;
@@ -14,7 +15,6 @@ use interlock_core::{
     Verdict, Watermark,
 };
 use interlock_node::{BackupFile, NodeConfig, RestorePurpose, Roster};
-use interlock_restore::FloorSource;
 use interlock_signer::comet_rpc::CometNode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -54,7 +54,7 @@ impl SavedState {
     }
 
     pub async fn survivor(copy: &Path, name: String, notes: Notes) -> Result<Self, ProcedureError> {
-        let survivor = interlock_restore::survivor(copy, copy).await?;
+        let survivor = crate::survivor(copy, copy).await?;
         let last = survivor.last.ok_or(ProcedureError::NeverJoined)?;
         Ok(Self::new(Origin::survivor(survivor, copy, notes)?, name, Some(last.leader_id.term)))
     }
@@ -111,8 +111,8 @@ impl SavedState {
         &self.origin.roster
     }
 
-    /// Adds statements about the chains of the keys that `sources` do not cover. `rpcs` has chain IDs, each with the URL
-    /// of a node.
+    /// Adds statements about the chains of the keys that `sources` do not cover. `rpcs` has chain IDs, each with the
+    /// URL of a node.
     pub async fn add_statements(
         &self,
         sources: &mut Sources,
@@ -184,7 +184,7 @@ pub async fn chain_positions(
 ) -> Result<BTreeMap<String, Claim>, ProcedureError> {
     add_sources(state, keys, &mut sources, rpcs, note).await;
     let evidence = sources.gather(state, None).await?;
-    let outlook = interlock_restore::outlook(state, &evidence.sources)?;
+    let outlook = crate::outlook(state, &evidence.sources)?;
 
     let mut positions = BTreeMap::new();
     for floor in &outlook.keys {

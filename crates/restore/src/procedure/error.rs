@@ -1,9 +1,9 @@
 //! Why the procedure of a restore has ended without a new cluster.
 
 use super::scripted::ChoiceError;
+use crate::RestoreError;
 use interlock_node::RevocationError;
 use interlock_node::config::ConfigError;
-use interlock_restore::RestoreError;
 use std::path::PathBuf;
 
 #[derive(Debug, thiserror::Error)]

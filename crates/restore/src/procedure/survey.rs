@@ -2,6 +2,7 @@
 
 use super::error::ProcedureError;
 use super::sources::Evidence;
+use crate::{Doubt, FloorSource, KeyFloor, Outlook};
 use interlock_command::output::table;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::text::word;
@@ -9,7 +10,6 @@ use interlock_core::{
     ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
 use interlock_messages::ethereum::Network;
-use interlock_restore::{Doubt, FloorSource, KeyFloor, Outlook};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +73,7 @@ pub struct Survey {
 
 impl Survey {
     pub(crate) fn of(before: &State, evidence: &Evidence) -> Result<Self, ProcedureError> {
-        let Outlook { after, keys } = interlock_restore::outlook(before, &evidence.sources)?;
+        let Outlook { after, keys } = crate::outlook(before, &evidence.sources)?;
         let row = |floor: &KeyFloor| {
             let row = KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from);
             Some(KeyRow {

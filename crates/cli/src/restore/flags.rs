@@ -3,13 +3,13 @@
 use crate::error::CliError;
 use crate::input_file::wrong;
 use crate::operator::{argument, wrong_argument};
-use crate::restore::sources::{Evidence, Sources};
 use crate::signing_history::{CLAIMS_BYTES_MAX, KeyClaim, parse_root};
 use clap::Args;
 use interlock_core::KeyName;
 use interlock_document::{self as document, read_text};
 use interlock_messages::ethereum::Network;
 use interlock_restore::{ClaimOrigin, FloorSource};
+use interlock_restore::{Evidence, Sources};
 use std::path::{Path, PathBuf};
 
 /// Far above any network's configuration.
@@ -138,5 +138,5 @@ fn add_claims(found: &mut Evidence, file: &Path) -> Result<(), CliError> {
 }
 
 #[cfg(test)]
-#[path = "restore_flags_tests.rs"]
+#[path = "flags_tests.rs"]
 mod tests;

@@ -5,6 +5,7 @@ use super::error::ProcedureError;
 use super::old_cluster;
 use super::sources::{Evidence, Sources};
 use super::survey::Survey;
+use crate::{FirstNode, FloorSource, Restored};
 use interlock_client::{GuardEndpoint, RunningNodes};
 use interlock_core::State;
 use interlock_core::text::word;
@@ -12,7 +13,6 @@ use interlock_disk::{DiskError, RealDisk};
 use interlock_node::{
     Backup, BackupFile, EventCoverage, EventPages, NodeConfig, RestorePurpose, Roster, Survivor,
 };
-use interlock_restore::{FirstNode, FloorSource, Restored};
 use serde::Serialize;
 use std::path::Path;
 use std::sync::Arc;
@@ -153,7 +153,7 @@ impl Origin {
         old_cluster::require_no_test_restore(&config.data_dir)?;
         let member = config.restored_member().map_err(ProcedureError::Config)?;
         let node = FirstNode { data_dir: config.data_dir.clone(), member };
-        let restored = interlock_restore::restore(purpose, node, &self.state, &evidence.sources, reason)?;
+        let restored = crate::restore(purpose, node, &self.state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
 
         match self.copy_events(&config.data_dir) {
@@ -187,7 +187,7 @@ impl Origin {
         let scratch = tempfile::tempdir().map_err(ProcedureError::Scratch)?;
         let config = NodeConfig { data_dir: scratch.path().join("node"), cluster_id: None, ..config.clone() };
         let restored = self.create(RestorePurpose::Test, &config, evidence, "rehearsal")?;
-        interlock_restore::survivor(&config.data_dir, &config.data_dir).await?;
+        crate::survivor(&config.data_dir, &config.data_dir).await?;
         Ok(restored)
     }
 

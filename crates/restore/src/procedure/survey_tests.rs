@@ -1,17 +1,17 @@
 //! What the survey shows about keys after a loss.
 
 use super::*;
+use crate::ClaimOrigin;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::command::AddKey;
 use interlock_core::ethereum::ClaimedEpochs;
 use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{Action, ClusterId, Command, LogPosition, Policy, Protocol, PublicKey, Reason, Verdict};
-use interlock_restore::ClaimOrigin;
 
-pub(in crate::restore) const CLUSTER: ClusterId = ClusterId([1; 16]);
+pub(in crate::procedure) const CLUSTER: ClusterId = ClusterId([1; 16]);
 
-pub(in crate::restore) fn state(keys: &[(&str, ChainIdentity)]) -> State {
+pub(in crate::procedure) fn state(keys: &[(&str, ChainIdentity)]) -> State {
     let mut state = State::genesis(CLUSTER);
     for (log_index, (name, chain)) in (1..).zip(keys) {
         let claim = match chain.protocol() {
@@ -136,7 +136,7 @@ fn a_watermark_is_asked_for_only_of_signers_without_one() {
     assert!(!names_a_watermark(&[]));
 }
 
-pub(in crate::restore) fn comet(chain: &str) -> ChainIdentity {
+pub(in crate::procedure) fn comet(chain: &str) -> ChainIdentity {
     ChainIdentity::Cometbft(chain.parse().unwrap())
 }
 
@@ -154,7 +154,7 @@ fn change(state: &mut State, name: &str, action: impl FnOnce(u64, Reason) -> Act
 
 /// The key `active` has the signers alpha and beta, `frozen` has gamma, and `retired` has delta. Each key has a chain
 /// of its name. The log ends at entry 7.
-pub(in crate::restore) fn keys_in_each_state() -> State {
+pub(in crate::procedure) fn keys_in_each_state() -> State {
     let mut state = state(&["active", "frozen", "retired"].map(|name| (name, comet(name))));
     for (name, signer) in [("frozen", "gamma"), ("retired", "delta")] {
         let signers = vec![signer.parse().unwrap()];
@@ -170,12 +170,12 @@ pub(in crate::restore) fn keys_in_each_state() -> State {
 }
 
 /// The sources are named `source 1`, `source 2` and so on.
-pub(in crate::restore) fn survey(state: &State, sources: Vec<FloorSource>) -> Survey {
+pub(in crate::procedure) fn survey(state: &State, sources: Vec<FloorSource>) -> Survey {
     let from = (1..=sources.len()).map(|number| format!("source {number}")).collect();
     Survey::of(state, &Evidence { sources, from }).unwrap()
 }
 
-pub(in crate::restore) fn export(
+pub(in crate::procedure) fn export(
     key: &str,
     cluster: ClusterId,
     log_index: u64,
@@ -188,7 +188,7 @@ pub(in crate::restore) fn export(
     }
 }
 
-pub(in crate::restore) fn watermark(key: KeyId, signer: &str, height: u64) -> FloorSource {
+pub(in crate::procedure) fn watermark(key: KeyId, signer: &str, height: u64) -> FloorSource {
     let claim = Claim::Cometbft(CometbftClaim::floor(height));
     FloorSource::Watermark {
         key,
@@ -249,7 +249,7 @@ fn a_frozen_key_stays_frozen_through_a_second_restore() {
     };
     let first = keys_in_each_state();
     assert_eq!(states(&first), [StateName::Active, StateName::Frozen, StateName::Retired]);
-    let second = interlock_restore::outlook(&first, &[]).unwrap().after;
+    let second = crate::outlook(&first, &[]).unwrap().after;
     assert_eq!(states(&second), [StateName::Quarantined, StateName::Frozen, StateName::Retired]);
 }
 
