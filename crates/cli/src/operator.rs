@@ -17,7 +17,7 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct OperatorArgs {
     /// The operator's configuration [default: $INTERLOCK_CONFIG, else operator.toml here, in
     /// ~/.config/interlock or in /etc/interlock]

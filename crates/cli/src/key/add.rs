@@ -2,14 +2,14 @@
 
 use crate::apply::{self, file::WantedKey};
 use crate::error::CliError;
-use crate::key::args::{KeyAddArgs, OldClusterFlags, OnOff, PolicyFlags, ProtocolName};
+use crate::key::args::{KeyAddArgs, NewKey, OldClusterFlags, OnOff, PolicyFlags, ProtocolName};
 use crate::key::change::{ChangeView, read_after};
 use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
 use crate::operator::{argument, check_signers, connect, wrong_argument, wrong_option};
 use crate::output;
 use crate::signing_history::{claim, parse_root, protocol};
-use interlock_client::{KeyState, OperatorClient};
+use interlock_client::{Change, KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::generic::GenericClaim;
@@ -50,59 +50,85 @@ struct Subject {
     read: bool,
 }
 
-/// Whether the guard cluster lets this operator add the key. Nothing changes.
-pub(crate) async fn check_rights(client: &OperatorClient, args: KeyAddArgs) -> Result<(), CliError> {
-    let (args, _) = with_keys_file(args)?;
-    Ok(client.check_add_key(request(&args, &subject(&args)?)?).await?)
+/// Whether a signer that the guard cluster has never seen needs a confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SignerCheck {
+    Ask,
+    Skip,
 }
 
-pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
+/// A key whose settings and signing history are read and checked.
+pub(crate) struct Addition {
+    key: NewKey,
+    primary: Option<String>,
+    subject: Subject,
+    request: v1::AddKeyRequest,
+}
+
+pub(crate) async fn run(args: &KeyAddArgs) -> Result<(), CliError> {
+    let addition = Addition::read(args.key.clone())?;
     // Operators add thousands of Ethereum keys at once. For each of them, the check would read the list of all keys.
-    add_key(args, args.protocol != ProtocolName::Ethereum).await
+    let check =
+        if args.key.protocol == ProtocolName::Ethereum { SignerCheck::Skip } else { SignerCheck::Ask };
+    let change = addition.add(&connect(&args.operator)?, check).await?;
+
+    let view = ChangeView::of(Some(&args.key.name), &change);
+    output::show(args.output, &view, |view| format!("{}\n", view.key_id))
 }
 
-/// For a script that has seen the certificate of each signer. A question would keep the validator stopped.
-pub(crate) async fn add_with_known_signers(args: &KeyAddArgs) -> Result<(), CliError> {
-    add_key(args, false).await
-}
+impl Addition {
+    /// Reads the files that `key` names. Sends no request.
+    pub(crate) fn read(key: NewKey) -> Result<Self, CliError> {
+        let (key, primary) = with_keys_file(key)?;
+        let subject = subject(&key)?;
+        let request = request(&key, &subject)?;
+        Ok(Self { key, primary, subject, request })
+    }
 
-async fn add_key(args: &KeyAddArgs, checks_signers: bool) -> Result<(), CliError> {
-    let (args, primary) = &with_keys_file(args.clone())?;
-    let subject = subject(args)?;
-    let request = request(args, &subject)?;
-    let reach = reach_text(&subject.claim);
-    let is_checked = match &args.comet_rpc {
-        Some(url) => compare_with_chain(args, &subject, url).await?,
-        None => subject.read,
-    };
-    let client = connect(&args.operator)?;
-    super::lift_quarantine::check_cluster(&client, args.old_cluster.cluster_id).await?;
-    let unknown = if checks_signers { unknown_signers(&client, &args.signers).await } else { None };
-    if let Some(unknown) = &unknown {
-        output::note(unknown);
+    /// Whether the guard cluster lets this operator add the key. Nothing changes.
+    pub(crate) async fn check_rights(self, client: &OperatorClient) -> Result<(), CliError> {
+        Ok(client.check_add_key(self.request).await?)
     }
-    if !is_checked || unknown.is_some() {
-        args.confirm.confirm(&format!(
-            "Add key {} with signers {}: {reach}. You cannot undo this.",
-            args.name,
-            args.signers.join(", ")
-        ))?;
-    }
-    let change = client.add_key(request).await?;
-    let state = if change.already { "was added before" } else { "is added" };
-    output::note(&format!("{} {state}, with signers {}; {reach}", args.name, args.signers.join(", ")));
-    if let Some(key) = read_after(&client, &args.name).await {
+
+    pub(crate) async fn add(self, client: &OperatorClient, check: SignerCheck) -> Result<Change, CliError> {
+        let Self { key: args, primary, subject, request } = self;
+        let reach = reach_text(&subject.claim);
+        let is_checked = match &args.comet_rpc {
+            Some(url) => compare_with_chain(&args, &subject, url).await?,
+            None => subject.read,
+        };
+        super::lift_quarantine::check_cluster(client, args.old_cluster.cluster_id).await?;
+        let unknown = match check {
+            SignerCheck::Ask => unknown_signers(client, &args.signers).await,
+            SignerCheck::Skip => None,
+        };
+        if let Some(unknown) = &unknown {
+            output::note(unknown);
+        }
+        let signers = args.signers.join(", ");
+        if !is_checked || unknown.is_some() {
+            args.confirm.confirm(&format!(
+                "Add key {} with signers {signers}: {reach}. You cannot undo this.",
+                args.name
+            ))?;
+        }
+
+        let change = client.add_key(request).await?;
+        let state = if change.already { "was added before" } else { "is added" };
+        output::note(&format!("{} {state}, with signers {signers}; {reach}", args.name));
+
+        let Some(key) = read_after(client, &args.name).await else { return Ok(change) };
         if matches!(KeyState::from(&key), KeyState::Quarantined { .. }) {
             output::note(&quarantine_advice(&args.name, args.old_cluster));
         }
-        if let Some(advice) = jump_advice(args, &key) {
+        if let Some(advice) = jump_advice(&args, &key) {
             output::note(&advice);
         }
         if primary.is_some() && key.primary.is_none() {
             let request = v1::SetPrimaryRequest {
                 key_id: key.key_id,
                 expected_version: key.version,
-                signer: primary.clone(),
+                signer: primary,
                 reason: "keys file".to_owned(),
             };
             // The validator may be stopped now, and the key signs without a primary too.
@@ -110,19 +136,18 @@ async fn add_key(args: &KeyAddArgs, checks_signers: bool) -> Result<(), CliError
                 output::note(&format!("the primary is not set: {error}; run `interlock apply` later"));
             }
         }
+        Ok(change)
     }
-    let view = ChangeView::of(Some(&args.name), &change);
-    output::show(args.output, &view, |view| format!("{}\n", view.key_id))
 }
 
 /// Fills in what the keys file of `--from` says about the key. Also returns its primary.
-fn with_keys_file(args: KeyAddArgs) -> Result<(KeyAddArgs, Option<String>), CliError> {
+fn with_keys_file(args: NewKey) -> Result<(NewKey, Option<String>), CliError> {
     let Some(path) = &args.from else { return Ok((args, None)) };
     let key = apply::file::read(path)?.into_iter().find(|key| key.section.name == args.name);
     let missing = || wrong_argument("--name", &args.name, format!("{} has no such key", path.display()));
     let WantedKey { section, policy, .. } = key.ok_or_else(missing)?;
     let on_off = |is_on| Some(if is_on { OnOff::On } else { OnOff::Off });
-    let args = KeyAddArgs {
+    let args = NewKey {
         protocol: section.protocol,
         chain_id: Some(section.chain_id),
         testnet_run: section.testnet_run,
@@ -141,7 +166,7 @@ fn with_keys_file(args: KeyAddArgs) -> Result<(KeyAddArgs, Option<String>), CliE
 }
 
 /// The remedy for a new key whose first message the guard cluster may refuse.
-fn jump_advice(args: &KeyAddArgs, key: &v1::Key) -> Option<String> {
+fn jump_advice(args: &NewKey, key: &v1::Key) -> Option<String> {
     let name = word(&args.name);
     // An identity lease has no heights, and --comet-rpc has compared them already.
     let is_limited =
@@ -201,7 +226,7 @@ fn reach(claim: &CometbftClaim) -> u64 {
 
 /// Compares the claim with a node of the chain. Returns false if an operator must confirm it: it has no height, or a
 /// typed one that is far below the chain or was compared with an old block.
-async fn compare_with_chain(args: &KeyAddArgs, subject: &Subject, url: &str) -> Result<bool, CliError> {
+async fn compare_with_chain(args: &NewKey, subject: &Subject, url: &str) -> Result<bool, CliError> {
     let wrong = |problem| wrong_argument("--comet-rpc", url, problem);
     let Claim::Cometbft(claim) = &subject.claim else {
         return Err(wrong(format!("a {} key has no CometBFT node", args.protocol.name())));
@@ -259,7 +284,7 @@ fn is_near(reach: u64, chain: u64) -> bool {
     reach > 0 && chain.saturating_sub(reach) <= NEAR_HEIGHTS
 }
 
-fn subject(args: &KeyAddArgs) -> Result<Subject, CliError> {
+fn subject(args: &NewKey) -> Result<Subject, CliError> {
     let protocol = protocol(args.protocol.name())?;
     match &args.validator {
         Some(path) => {
@@ -284,14 +309,14 @@ fn subject(args: &KeyAddArgs) -> Result<Subject, CliError> {
     }
 }
 
-fn cometbft_only(args: &KeyAddArgs, option: &str) -> Result<(), CliError> {
+fn cometbft_only(args: &NewKey, option: &str) -> Result<(), CliError> {
     if args.protocol == ProtocolName::Cometbft {
         return Ok(());
     }
     Err(wrong_argument("--protocol", args.protocol.name(), format!("{option} works only with CometBFT keys")))
 }
 
-fn of_validator(args: &KeyAddArgs, validator: &Validator, path: &Path) -> Result<Subject, CliError> {
+fn of_validator(args: &NewKey, validator: &Validator, path: &Path) -> Result<Subject, CliError> {
     if let Some(chain) = args.chain_id.as_deref().filter(|chain| *chain != validator.chain_id.as_str()) {
         return Err(wrong_argument(
             "--chain-id",
@@ -312,7 +337,7 @@ fn of_validator(args: &KeyAddArgs, validator: &Validator, path: &Path) -> Result
 }
 
 /// Not all state files show their key and chain. So `read` is false, and the operator must confirm the height.
-fn of_state_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
+fn of_state_files(args: &NewKey) -> Result<Subject, CliError> {
     let key = public_key(args.protocol, args.public_key.as_deref().unwrap_or_default())?;
     let chain_id = parse_chain(args)?;
     let files = args.state.iter().map(|path| StateFile::recognize(path)).collect::<Result<Vec<_>, _>>()?;
@@ -322,7 +347,7 @@ fn of_state_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
 }
 
 /// The files name key and chain. But the signer may still run, so the operator must confirm.
-fn of_tezos_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
+fn of_tezos_files(args: &NewKey) -> Result<Subject, CliError> {
     let text = args.public_key.as_deref().unwrap_or_default();
     let key: tezos::PublicKey =
         text.parse().map_err(|error: tezos::KeyTextError| CliError::PublicKey(error.to_string()))?;
@@ -349,7 +374,7 @@ fn of_tezos_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
 
 /// Combines the last signature that was read with the claim from the flags. The flags can only raise it.
 fn combined_claim(
-    args: &KeyAddArgs,
+    args: &NewKey,
     last: Option<&LastSigned>,
     public_key: &[u8],
     chain_id: &str,
@@ -371,7 +396,7 @@ fn combined_claim(
 }
 
 /// Checks all arguments before any request is sent.
-fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, CliError> {
+fn request(args: &NewKey, subject: &Subject) -> Result<v1::AddKeyRequest, CliError> {
     argument("--name", &args.name, KeyName::parse(&args.name))?;
     check_signers("--signer", &args.signers)?;
     let protocol = match args.testnet_run {
@@ -399,7 +424,7 @@ fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, Cl
     })
 }
 
-fn parse_chain(args: &KeyAddArgs) -> Result<String, CliError> {
+fn parse_chain(args: &NewKey) -> Result<String, CliError> {
     let given = args.chain_id.as_deref().or(args.genesis_validators_root.as_deref()).unwrap_or_default();
     let wrong = |argument, problem: &str| wrong_argument(argument, given, problem);
     match (args.protocol, &args.chain_id, &args.genesis_validators_root) {

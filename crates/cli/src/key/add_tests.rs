@@ -29,14 +29,14 @@ fn a_public_key_has_the_form_of_its_protocol() {
     assert!(secret.contains("private key") && !secret.contains("edsk4"), "{secret}");
 }
 
-fn parsed(options: &str) -> KeyAddArgs {
+fn parsed(options: &str) -> NewKey {
     use clap::Parser as _;
     let line = format!("interlock key add --name val --signer alpha {options}");
     let command = crate::args::Cli::try_parse_from(line.split_whitespace()).unwrap().command;
     let crate::args::Command::Key(crate::key::args::KeyCommand::Add(args)) = command else {
         panic!("another command")
     };
-    args
+    args.key
 }
 
 #[test]

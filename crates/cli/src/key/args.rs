@@ -176,6 +176,15 @@ pub(crate) struct PolicyFlags {
 pub(crate) struct KeyAddArgs {
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
+    #[command(flatten)]
+    pub(crate) key: NewKey,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+/// A key, and where its signing history is.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct NewKey {
     /// Name of the key in this cluster
     #[arg(long)]
     pub(crate) name: String,
@@ -222,8 +231,6 @@ pub(crate) struct KeyAddArgs {
     pub(crate) comet_rpc: Option<String>,
     #[command(flatten)]
     pub(crate) confirm: ConfirmArgs,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
 }
 
 #[derive(Debug, Args)]

@@ -29,18 +29,26 @@ impl KeyReasonArgs {
 }
 
 pub(crate) async fn freeze(args: &KeyReasonArgs) -> Result<(), CliError> {
-    // No reason is refused here: the guard node shortens it.
-    let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    let change = freeze_key(&connect(&args.operator)?, &args.name, &args.reason).await?;
+    show_change(args.output, &args.name, &change)
+}
+
+/// No reason is refused here: the guard node shortens it.
+pub(crate) async fn freeze_key(
+    client: &OperatorClient,
+    name: &str,
+    reason: &str,
+) -> Result<Change, CliError> {
+    let key = read_key(client, name).await?;
     // Send nothing for a frozen key. A second reason would replace the first. Then an operator who solves the second
     // problem would unfreeze the key, although the first problem remains.
     if let Some(reason) = frozen_reason(&key) {
         let epoch = Epoch(epoch_of(&key)?);
         let change = Change { key: key_id(&key.key_id)?, already: true, epoch, version: key.version };
-        let state = format!("already frozen, with the reason: {reason}");
-        return changed(args.output, &key.name, &state, &change);
+        note_change(name, &format!("already frozen, with the reason: {reason}"), &change);
+        return Ok(change);
     }
-    let change = client.freeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
+    let change = client.freeze(key_id(&key.key_id)?, key.version, reason).await?;
     // The freeze is done, so a list that cannot be read is no error.
     match client.list_keys_within(OTHER_CHAINS_TIMEOUT).await {
         Ok(list) => {
@@ -55,7 +63,8 @@ pub(crate) async fn freeze(args: &KeyReasonArgs) -> Result<(), CliError> {
         }
         Err(error) => output::note(&format!("other chains may have the same public key: {error}")),
     }
-    changed(args.output, &args.name, "frozen", &change)
+    note_change(name, "frozen", &change);
+    Ok(change)
 }
 
 pub(crate) async fn unfreeze(args: &KeyReasonArgs) -> Result<(), CliError> {
@@ -91,13 +100,7 @@ pub(crate) async fn retire(
     KeyRetireArgs { key: args, even_if_in_set, confirm }: &KeyRetireArgs,
 ) -> Result<(), CliError> {
     let (client, key) = args.read().await?;
-    if let Some(holder) = signing_holder(&key) {
-        let problem = format!(
-            "{} holds the lease of {} and may be signing. You cannot undo `retire`. If this is the right key, freeze it first",
-            holder.signer, key.name
-        );
-        return Err(CliError::new(&codes::NOT_POSSIBLE, problem));
-    }
+    require_no_signing_holder(&key)?;
     if KeyState::from(&key) != KeyState::Retired {
         in_set::check(&client, &key, *even_if_in_set).await?;
         confirm.confirm(&format!(
@@ -105,8 +108,31 @@ pub(crate) async fn retire(
             args.name
         ))?;
     }
-    let change = client.retire(key_id(&key.key_id)?, key.version, &args.reason).await?;
-    changed(args.output, &args.name, "retired: it never signs again", &change)
+    let change = retire_key(&client, &key, &args.reason).await?;
+    show_change(args.output, &args.name, &change)
+}
+
+/// The caller has checked that no chain needs the key, and has asked the operator.
+pub(crate) async fn retire_key(
+    client: &OperatorClient,
+    key: &v1::Key,
+    reason: &str,
+) -> Result<Change, CliError> {
+    require_no_signing_holder(key)?;
+    let change = client.retire(key_id(&key.key_id)?, key.version, reason).await?;
+    note_change(&key.name, "retired: it never signs again", &change);
+    Ok(change)
+}
+
+fn require_no_signing_holder(key: &v1::Key) -> Result<(), CliError> {
+    if let Some(holder) = signing_holder(key) {
+        let problem = format!(
+            "{} holds the lease of {} and may be signing. You cannot undo `retire`. If this is the right key, freeze it first",
+            holder.signer, key.name
+        );
+        return Err(CliError::new(&codes::NOT_POSSIBLE, problem));
+    }
+    Ok(())
 }
 
 /// The holder of the lease, if it may sign now.
@@ -280,7 +306,15 @@ impl<'a> ChangeView<'a> {
 }
 
 pub(crate) fn changed(format: OutputFormat, name: &str, what: &str, change: &Change) -> Result<(), CliError> {
+    note_change(name, what, change);
+    show_change(format, name, change)
+}
+
+fn note_change(name: &str, what: &str, change: &Change) {
     output::note(&format!("{name} is {what} (version {})", change.version));
+}
+
+fn show_change(format: OutputFormat, name: &str, change: &Change) -> Result<(), CliError> {
     output::show(format, &ChangeView::of(Some(name), change), |_| String::new())
 }
 

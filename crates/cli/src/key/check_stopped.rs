@@ -21,6 +21,7 @@ const IN_FLIGHT_BLOCKS: u64 = 1;
 const BLOCKS: u64 = 2;
 /// Far above any key file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
+pub(crate) const DEFAULT_WAIT_S: u64 = 60;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
@@ -40,7 +41,7 @@ pub(crate) struct KeyCheckStoppedArgs {
     #[arg(long, value_name = "KEY")]
     public_key: Option<String>,
     /// How long to wait for new blocks
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "SECONDS", default_value_t = DEFAULT_WAIT_S, value_parser = clap::value_parser!(u64).range(1..=3600))]
     wait: u64,
     #[command(flatten)]
     output: OutputFormat,
@@ -48,7 +49,7 @@ pub(crate) struct KeyCheckStoppedArgs {
 
 /// Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
-struct StoppedView {
+pub(crate) struct StoppedView {
     /// Always true: any other result is an error.
     stopped: bool,
     address: String,
@@ -59,13 +60,27 @@ struct StoppedView {
 }
 
 pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliError> {
-    let url = &args.comet_rpc;
-    let unclear = |problem: String| CliError::ChainHead { url: url.clone(), problem };
     let key = match (&args.validator, &args.public_key) {
         (Some(path), _) => key_in(path)?,
         (None, text) => parse_public_key(text.as_deref().unwrap_or_default())
             .map_err(|error| CliError::PublicKey(error.to_string()))?,
     };
+    let view = wait_for_stop(&args.comet_rpc, &key, args.wait).await?;
+    output::show(args.output, &view, StoppedView::render)
+}
+
+impl StoppedView {
+    pub(crate) fn render(&self) -> String {
+        format!(
+            "stopped: {} did not sign heights {} and {}\n",
+            self.address, self.first_height, self.last_height
+        )
+    }
+}
+
+/// Waits for new blocks at the node of `url`. Fails unless they show that the key no longer signs.
+pub(crate) async fn wait_for_stop(url: &str, key: &PublicKey, wait_s: u64) -> Result<StoppedView, CliError> {
+    let unclear = |problem: String| CliError::ChainHead { url: url.to_owned(), problem };
     let no_address = || CliError::PublicKey("no CometBFT validator has such a key".to_owned());
     let address = CometAddress::of(key.as_bytes()).ok_or_else(no_address)?;
     let node = CometNode::at(url).map_err(unclear)?;
@@ -75,13 +90,13 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
     }
     let Head { chain_id, height: before } = status.head;
     output::note(&format!("{chain_id} is at height {before}; waiting for new blocks"));
-    let wait = Duration::from_secs(args.wait);
+    let wait = Duration::from_secs(wait_s);
     if !wait_for_height(&node, before.saturating_add(IN_FLIGHT_BLOCKS + BLOCKS), wait)
         .await
         .map_err(unclear)?
     {
         let voting_power = node.voting_power(Some(before), address.0).await.map_err(unclear)?;
-        return Err(unclear(no_blocks_text(args.wait, voting_power)));
+        return Err(unclear(no_blocks_text(wait_s, voting_power)));
     }
     let absent = check_absent(&node, &chain_id, address, BLOCKS).await;
     let heights = absent.map_err(|presence| match presence {
@@ -93,11 +108,7 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
         Presence::Unclear { problem } => unclear(problem),
     })?;
     let (first_height, last_height) = (*heights.start(), *heights.end());
-    let view =
-        StoppedView { stopped: true, address: address.to_string(), chain_id, first_height, last_height };
-    output::show(args.output, &view, |view| {
-        format!("stopped: {} did not sign heights {first_height} and {last_height}\n", view.address)
-    })
+    Ok(StoppedView { stopped: true, address: address.to_string(), chain_id, first_height, last_height })
 }
 
 /// The public key in a file of a validator.

@@ -5,7 +5,7 @@ mod all;
 pub(crate) mod args;
 mod chain_view;
 pub(crate) mod change;
-mod check_stopped;
+pub(crate) mod check_stopped;
 mod explain;
 mod future;
 pub(crate) mod in_set;
@@ -13,7 +13,7 @@ mod lift_quarantine;
 mod placement_view;
 mod read_validator;
 mod signer_names;
-mod transfer;
+pub(crate) mod transfer;
 pub(crate) mod view;
 
 use crate::error::{CliError, codes};
@@ -25,13 +25,13 @@ use view::{KeyView, render_key, render_keys};
 
 pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
     match command {
-        KeyCommand::Add(args) => add::add(args).await,
+        KeyCommand::Add(args) => add::run(args).await,
         KeyCommand::ReadValidator { home, never_signed } => {
             read_validator::read_validator(home, *never_signed)
         }
         KeyCommand::CheckStopped(args) => check_stopped::check_stopped(args).await,
         KeyCommand::List { operator, output } => list(operator, *output).await,
-        KeyCommand::Show { name, operator, output } => show(name, operator, *output).await,
+        KeyCommand::Show { name, operator, output } => show(&connect(operator)?, name, *output).await,
         KeyCommand::Explain(args) => explain::explain(args).await,
         KeyCommand::Policy(args) => change::policy(args).await,
         KeyCommand::Signers(args) => change::signers(args).await,
@@ -59,9 +59,8 @@ async fn list(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliEr
     output::show(format, &keys, |keys| render_keys(keys))
 }
 
-async fn show(name: &str, operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
-    let client = connect(operator)?;
-    let (key, all) = read_key_and_pause(&client, &name_of(&client, name).await?).await?;
+pub(crate) async fn show(client: &OperatorClient, name: &str, format: OutputFormat) -> Result<(), CliError> {
+    let (key, all) = read_key_and_pause(client, &name_of(client, name).await?).await?;
     output::show(format, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
 }
 

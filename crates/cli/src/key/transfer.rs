@@ -4,12 +4,12 @@ use crate::audit::note_export;
 use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::all::freeze::record_export;
-use crate::key::args::{ExportForm, KeyExportArgs, KeyImportArgs};
+use crate::key::args::{ClaimFlags, ExportForm, KeyExportArgs, KeyImportArgs};
 use crate::key::change::{ChangeView, read_after};
 use crate::operator::{connect, read_key, reason};
 use crate::output;
 use crate::signing_history::{KeyClaim, claim, parse_root, protocol, reach, read_interchange};
-use interlock_client::{KeyState, OperatorClient};
+use interlock_client::{Change, KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Claim, Digest, Protocol, PublicKey};
 use interlock_history::cometbft::{StateForm, end_of_height, write_state_file};
@@ -20,7 +20,9 @@ use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, ethereum_record_from_wire, v1};
 use std::path::{Path, PathBuf};
 
-enum HistorySource<'a> {
+/// Where the signing history of an import is.
+pub(crate) enum HistorySource<'a> {
+    Flags(&'a ClaimFlags),
     States(Vec<StateFile>),
     Tezos(&'a [PathBuf]),
     Interchange(&'a Path, HistoryClaims),
@@ -31,54 +33,83 @@ pub(crate) async fn import(args: &KeyImportArgs) -> Result<(), CliError> {
     // Read the files before any request is sent, so that their errors come first.
     let source = source(args)?;
     let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
-    let claim = match source {
-        None => claim(protocol(&key.protocol)?, &args.claim)?,
-        Some(source) => source.claim(&key)?,
-    };
-    let request = v1::ImportClaimRequest {
-        key_id: key.key_id,
-        expected_version: key.version,
-        claim: Some(claim_to_wire(&claim)),
-        jump_confirmed: args.confirm_jump,
-        reason: args.reason.clone(),
-    };
-    let change = client.import_claim(request).await?;
-    let what = if change.already { "was that high already" } else { "was raised" };
-    let reach = match read_after(&client, &args.name).await {
-        Some(after) => format!("it will not sign at height {} or below", after.reach_height),
-        None => "as given".to_owned(),
-    };
-    output::note(&format!("{} {what}: {reach} (version {})", args.name, change.version));
+    let import = Import { name: &args.name, source, confirm_jump: args.confirm_jump, reason: &args.reason };
+    let change = import.send(&client).await?;
     output::show(args.output, &ChangeView::of(Some(&args.name), &change), |_| String::new())
 }
 
-fn source(args: &KeyImportArgs) -> Result<Option<HistorySource<'_>>, CliError> {
-    let named = |form, path: &Path| StateFile::read(form, path).map(|file| HistorySource::States(vec![file]));
-    let file_given = !args.state.is_empty()
-        || [&args.cometbft_state, &args.tmkms_state, &args.eip3076].into_iter().any(Option::is_some);
-    if file_given && !args.claim.is_empty() {
-        let problem = "use either a file or options such as --at-height; for both, import twice".to_owned();
-        return Err(CliError::ClaimMissing { problem });
+/// Raises the watermark of a key to what it signed elsewhere.
+pub(crate) struct Import<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) source: HistorySource<'a>,
+    pub(crate) confirm_jump: bool,
+    pub(crate) reason: &'a str,
+}
+
+impl Import<'_> {
+    pub(crate) async fn send(self, client: &OperatorClient) -> Result<Change, CliError> {
+        let key = read_key(client, self.name).await?;
+        let claim = self.source.claim(&key)?;
+        let request = v1::ImportClaimRequest {
+            key_id: key.key_id,
+            expected_version: key.version,
+            claim: Some(claim_to_wire(&claim)),
+            jump_confirmed: self.confirm_jump,
+            reason: self.reason.to_owned(),
+        };
+        let change = client.import_claim(request).await?;
+
+        let what = if change.already { "was that high already" } else { "was raised" };
+        let reach = match read_after(client, self.name).await {
+            Some(after) => format!("it will not sign at height {} or below", after.reach_height),
+            None => "as given".to_owned(),
+        };
+        output::note(&format!("{} {what}: {reach} (version {})", self.name, change.version));
+        Ok(change)
     }
-    Ok(Some(match (&args.cometbft_state, &args.tmkms_state, &args.eip3076) {
+}
+
+fn source(args: &KeyImportArgs) -> Result<HistorySource<'_>, CliError> {
+    let named = |form, path: &Path| StateFile::read(form, path).map(|file| HistorySource::States(vec![file]));
+    if [&args.cometbft_state, &args.tmkms_state, &args.eip3076].into_iter().any(Option::is_some) {
+        require_no_flags(&args.claim)?;
+    }
+    Ok(match (&args.cometbft_state, &args.tmkms_state, &args.eip3076) {
         (Some(path), ..) => named(StateForm::Cometbft, path)?,
         (_, Some(path), _) => named(StateForm::Tmkms, path)?,
         (.., Some(path)) => HistorySource::Interchange(path, read_interchange(path)?),
-        (None, None, None) if args.state.is_empty() => return Ok(None),
-        (None, None, None) if args.state.iter().all(|path| tezos_files::is_tezos_path(path)) => {
-            HistorySource::Tezos(&args.state)
-        }
-        (None, None, None) => {
-            let files = args.state.iter().map(|path| StateFile::recognize(path));
-            HistorySource::States(files.collect::<Result<_, _>>()?)
-        }
-    }))
+        (None, None, None) => HistorySource::of(&args.state, &args.claim)?,
+    })
 }
 
-impl HistorySource<'_> {
+fn require_no_flags(flags: &ClaimFlags) -> Result<(), CliError> {
+    if flags.is_empty() {
+        return Ok(());
+    }
+    let problem = "use either a file or options such as --at-height; for both, import twice".to_owned();
+    Err(CliError::ClaimMissing { problem })
+}
+
+impl<'a> HistorySource<'a> {
+    /// The state files of another signer, or else the flags.
+    pub(crate) fn of(states: &'a [PathBuf], flags: &'a ClaimFlags) -> Result<Self, CliError> {
+        if states.is_empty() {
+            return Ok(Self::Flags(flags));
+        }
+        require_no_flags(flags)?;
+        if states.iter().all(|path| tezos_files::is_tezos_path(path)) {
+            return Ok(Self::Tezos(states));
+        }
+        let files = states.iter().map(|path| StateFile::recognize(path));
+        Ok(Self::States(files.collect::<Result<_, _>>()?))
+    }
+
     fn claim(self, key: &v1::Key) -> Result<Claim, CliError> {
+        let other_kind = |path: &Path, protocol: Protocol| {
+            wrong(path, &format!("wrong kind of file: {} is a {protocol} key", key.name))
+        };
         match (self, protocol(&key.protocol)?) {
+            (Self::Flags(flags), protocol) => claim(protocol, flags),
             (Self::States(files), Protocol::Cometbft) => {
                 let last = newest(&files, &key.public_key, &key.chain_id, output::note)?;
                 let claim = last.map(|last| claim_of(&last, &key.public_key, &key.chain_id));
@@ -100,14 +131,9 @@ impl HistorySource<'_> {
             (Self::Tezos(paths), Protocol::Cometbft) if paths[0].is_dir() => {
                 Err(wrong(&paths[0], &"it is a directory: give the state file of this chain"))
             }
-            (source, protocol) => {
-                let path = match &source {
-                    Self::Tezos(paths) => &paths[0],
-                    Self::States(files) => files[0].path(),
-                    Self::Interchange(path, _) => path,
-                };
-                Err(wrong(path, &format!("wrong kind of file: {} is a {protocol} key", key.name)))
-            }
+            (Self::Tezos(paths), protocol) => Err(other_kind(&paths[0], protocol)),
+            (Self::States(files), protocol) => Err(other_kind(files[0].path(), protocol)),
+            (Self::Interchange(path, _), protocol) => Err(other_kind(path, protocol)),
         }
     }
 }

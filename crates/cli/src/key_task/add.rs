@@ -8,10 +8,14 @@ use super::node::{Node, Switch, need_text};
 use super::options::Options;
 use super::secrets::{Secrets, Source, digest_of, public_key_in};
 use super::shell::each;
-use super::{Task, parse_key_command, run_key_command, signers};
+use super::{Task, signers};
 use crate::error::CliError;
 use crate::failover::holder_of;
-use crate::key::args::KeyCommand;
+use crate::key::add::{Addition, SignerCheck};
+use crate::key::args::{ClaimFlags, NewKey};
+use crate::key::change::ChangeView;
+use crate::key::check_stopped::{DEFAULT_WAIT_S, wait_for_stop};
+use crate::key::transfer::{HistorySource, Import};
 use crate::output;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -21,9 +25,8 @@ use interlock_messages::cometbft::chains::Chain;
 use interlock_proto::v1;
 use interlock_signer::comet_rpc::CometNode;
 use interlock_signer::{comet_address, parse_public_key};
+use std::path::PathBuf;
 use tempfile::NamedTempFile;
-
-const NEVER_SIGNED: &str = "--never-signed";
 
 struct Move<'a> {
     task: &'a Task,
@@ -139,7 +142,15 @@ impl<'a> Move<'a> {
     /// Finds what would fail after the stop.
     async fn rehearse(&self) -> Result<(), CliError> {
         let options = self.options;
-        parse_key_command("add", &self.add_options(&options.history))?;
+        if self.task.listed.is_some() && options.history.has_settings() {
+            return Err(TaskError::usage(
+                "the keys file has the settings of the key: give only its signing history",
+            )
+            .into());
+        }
+        if options.validator.is_some() && !options.history.state.is_empty() {
+            return Err(TaskError::usage("--validator has the signing history: leave out --state").into());
+        }
         if let Some(record) = &self.record {
             let state = KeyState::from(record);
             if state == KeyState::Retired || (options.service.is_some() && !state.signs_now()) {
@@ -147,10 +158,10 @@ impl<'a> Move<'a> {
                     TaskError::NotActive { key: record.name.clone(), state: record.state.clone() }.into()
                 );
             }
-        } else if let KeyCommand::Add(args) =
-            parse_key_command("add", &self.add_options(&[NEVER_SIGNED.to_owned()]))?
-        {
-            crate::key::add::check_rights(&self.task.client, args).await?;
+        } else {
+            let claim = ClaimFlags { never_signed: true, ..ClaimFlags::default() };
+            let key = NewKey { claim, ..self.key_without_history() };
+            Addition::read(key)?.check_rights(&self.task.client).await?;
         }
 
         if let Some(node) = &self.validator {
@@ -230,10 +241,8 @@ impl<'a> Move<'a> {
         if let Some(url) = self.options.proof_rpc()
             && !self.has_holder()
         {
-            let checked =
-                run_key_command("check-stopped", &[self.public_key_option(), format!("--comet-rpc={url}")])
-                    .await;
-            checked.map_err(|error| TaskError::NoProof(error.to_string()))?;
+            let stopped = wait_for_stop(url, &self.public_key, DEFAULT_WAIT_S).await;
+            output::data(&stopped.map_err(|error| TaskError::NoProof(error.to_string()))?.render())?;
         }
         Ok(reading)
     }
@@ -244,18 +253,18 @@ impl<'a> Move<'a> {
         let history = &self.options.history;
         let (Some(node), Some(reading)) = (&self.validator, reading) else {
             // An earlier run has read the node, before it took the key.
-            if self.options.validator.is_some() || self.try_add(history).await? {
+            if self.options.validator.is_some() || self.try_add(None).await? {
                 return Ok(());
             }
-            return self.import(history).await;
+            return self.import(&history.state, &history.claim).await;
         };
 
         let host = &node.place.host;
-        let (_file, option) = as_file("--validator", &reading)?;
-        if !self.try_add(&[history, &[option][..]].concat()).await? {
+        let file = as_file(&reading)?;
+        if !self.try_add(Some(file.path().to_owned())).await? {
             let state = shell.call("show", host, &[&node.settings.state_file.to_string_lossy()]).await?;
-            let (_file, option) = as_file("--state", &state)?;
-            self.import(&[option]).await?;
+            let file = as_file(&state)?;
+            self.import(&[file.path().to_owned()], &ClaimFlags::default()).await?;
         }
 
         let key_file = node.settings.key_file.to_string_lossy();
@@ -265,40 +274,62 @@ impl<'a> Move<'a> {
     }
 
     /// False: an earlier run has added the key. Its signing history may differ.
-    async fn try_add(&self, history: &[String]) -> Result<bool, CliError> {
-        let KeyCommand::Add(args) = parse_key_command("add", &self.add_options(history))? else {
-            unreachable!("the verb is `add`")
-        };
-        match Box::pin(crate::key::add::add_with_known_signers(&args)).await {
+    async fn try_add(&self, validator: Option<PathBuf>) -> Result<bool, CliError> {
+        match Box::pin(self.add_key(validator)).await {
             Err(_) if self.record.is_some() => Ok(false),
             added => added.map(|()| true),
         }
     }
 
-    async fn import(&self, history: &[String]) -> Result<(), CliError> {
-        let reason = "--reason=the old signer signed during the installation".to_owned();
-        self.task.command("import", &[history, &[reason]].concat()).await
+    /// `validator`: a file with the output of `key read-validator`.
+    async fn add_key(&self, validator: Option<PathBuf>) -> Result<(), CliError> {
+        let history = &self.options.history;
+        let mut key = NewKey {
+            validator,
+            protocol: history.protocol.unwrap_or_default(),
+            state: history.state.clone(),
+            testnet_run: history.testnet_run,
+            policy: history.policy,
+            claim: history.claim.clone(),
+            old_cluster: history.old_cluster,
+            confirm: history.confirm,
+            ..self.key_without_history()
+        };
+        key.signers.extend_from_slice(&history.signers);
+
+        // The script has seen the certificate of each signer. A question would keep the validator stopped.
+        let change = Addition::read(key)?.add(&self.task.client, SignerCheck::Skip).await?;
+        let view = ChangeView::of(Some(&self.task.name), &change);
+        output::show(history.output, &view, |view| format!("{}\n", view.key_id))
     }
 
-    fn add_options(&self, history: &[String]) -> Vec<String> {
+    async fn import(&self, states: &[PathBuf], flags: &ClaimFlags) -> Result<(), CliError> {
+        let import = Import {
+            name: &self.task.name,
+            source: HistorySource::of(states, flags)?,
+            confirm_jump: false,
+            reason: "the old signer signed during the installation",
+        };
+        import.send(&self.task.client).await.map(drop)
+    }
+
+    fn key_without_history(&self) -> NewKey {
         let Task { name, chain_id, signers, listed, .. } = self.task;
-        let mut words = vec![format!("--name={name}")];
-        if let Some((path, _)) = listed {
-            words.push(format!("--from={}", path.display()));
-        } else {
-            words.extend([format!("--chain-id={chain_id}"), self.public_key_option()]);
-            words.extend(signers.iter().map(|signer| format!("--signer={}", signer.name)));
+        let key =
+            NewKey { name: name.clone(), comet_rpc: self.options.comet_rpc.clone(), ..NewKey::default() };
+        match listed {
+            Some((path, _)) => NewKey { from: Some(path.clone()), ..key },
+            None => NewKey {
+                chain_id: Some(chain_id.clone()),
+                public_key: Some(BASE64.encode(self.public_key.as_bytes())),
+                signers: signers.iter().map(|signer| signer.name.clone()).collect(),
+                ..key
+            },
         }
-        words.extend(self.options.comet_rpc.iter().map(|url| format!("--comet-rpc={url}")));
-        [&words, history].concat()
-    }
-
-    fn public_key_option(&self) -> String {
-        format!("--public-key={}", BASE64.encode(self.public_key.as_bytes()))
     }
 
     fn never_signed(&self) -> &'static str {
-        if self.options.history.iter().any(|word| word == NEVER_SIGNED) { NEVER_SIGNED } else { "" }
+        if self.options.history.claim.never_signed { "--never-signed" } else { "" }
     }
 
     /// With a holder, the chain shows the signatures of Interlock, and no stop.
@@ -307,11 +338,10 @@ impl<'a> Move<'a> {
     }
 }
 
-/// A temporary file with this text, and the option that names it.
-fn as_file(option: &str, text: &str) -> Result<(NamedTempFile, String), TaskError> {
+/// A temporary file with this text.
+fn as_file(text: &str) -> Result<NamedTempFile, TaskError> {
     let failed = |error| TaskError::file(".", error);
     let file = NamedTempFile::with_suffix_in(".json", ".").map_err(failed)?;
     std::fs::write(&file, text).map_err(failed)?;
-    let option = format!("{option}={}", file.path().display());
-    Ok((file, option))
+    Ok(file)
 }

@@ -45,7 +45,7 @@ pub(super) async fn run(task: &Task, homes: &[String]) -> Result<(), CliError> {
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
-    task.command("show", &[]).await?;
+    crate::key::show(&task.client, &task.name, output::OutputFormat::Table).await?;
     output::data(&format!("{} is installed\n", task.name))
 }
 

@@ -23,13 +23,11 @@ mod update;
 use crate::apply::file::WantedKey;
 use crate::apply::signer_host::SignerHost;
 use crate::apply::{self, chain_files};
-use crate::args::{Cli, Command};
 use crate::error::{CliError, codes};
 use crate::input_file;
-use crate::key::args::KeyCommand;
 use crate::operator::{OperatorArgs, connect, read_key};
 use crate::script::{KeyAction, MACHINES_FILE, on_machine, plain_line};
-use clap::{Args, Parser as _};
+use clap::Args;
 use error::TaskError;
 use interlock_client::OperatorClient;
 use interlock_command::error::Failure as _;
@@ -90,11 +88,11 @@ struct Task {
 pub(crate) async fn run(args: &TaskArgs) -> Result<(), CliError> {
     if args.action == KeyAction::Remove {
         let options: RemoveOptions = options::parse(&args.script, &args.words)?;
-        return remove::run(&Task::new(args)?, &options).await;
+        return remove::run(&Task::new(args, &OPERATOR)?, &options).await;
     }
 
     let options = Options::read(&args.script, &args.words)?;
-    let task = Task::new(args)?;
+    let task = Task::new(args, &options.history.operator)?;
     match &options.check {
         Some(homes) => check::run(&task, homes).await,
         None if options.update => update::run(&task, &options).await,
@@ -150,7 +148,7 @@ impl WantedSigner {
 }
 
 impl Task {
-    fn new(args: &TaskArgs) -> Result<Self, CliError> {
+    fn new(args: &TaskArgs, operator: &OperatorArgs) -> Result<Self, CliError> {
         let unlisted = |name: &String| WantedSigner { name: name.clone(), place: None, chain_file: None };
         let mut task = Self {
             name: args.name.clone(),
@@ -158,7 +156,7 @@ impl Task {
             signers: args.signers.iter().map(unlisted).collect(),
             listed: None,
             shell: Shell { script: args.script.clone() },
-            client: connect(&OPERATOR)?,
+            client: connect(operator)?,
         };
 
         if let Some(path) = &args.keys_file {
@@ -189,21 +187,4 @@ impl Task {
     async fn added_record(&self) -> Result<v1::Key, CliError> {
         Ok(self.record().await?.ok_or_else(|| TaskError::NotAdded { key: self.name.clone() })?)
     }
-
-    /// Runs `interlock key VERB OPTIONS NAME`.
-    async fn command(&self, verb: &str, options: &[String]) -> Result<(), CliError> {
-        run_key_command(verb, &[options, &["--".to_owned(), self.name.clone()]].concat()).await
-    }
-}
-
-fn parse_key_command(verb: &str, options: &[String]) -> Result<KeyCommand, TaskError> {
-    let words = ["interlock", "key", verb].into_iter().chain(options.iter().map(String::as_str));
-    match Cli::try_parse_from(words)?.command {
-        Command::Key(command) => Ok(command),
-        _ => unreachable!("the first word is `key`"),
-    }
-}
-
-async fn run_key_command(verb: &str, options: &[String]) -> Result<(), CliError> {
-    Box::pin(crate::key::run(&parse_key_command(verb, options)?)).await
 }

@@ -3,8 +3,12 @@
 use super::error::TaskError;
 use super::node::NodePlace;
 use crate::confirm::ConfirmArgs;
+use crate::key::args::{ClaimFlags, OldClusterFlags, PolicyFlags, ProtocolName};
+use crate::operator::OperatorArgs;
+use crate::output::OutputFormat;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, CommandFactory as _, Parser};
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 const GOALS: [&str; 7] =
@@ -62,7 +66,42 @@ pub(super) struct Options {
     #[arg(long, value_name = "[HOST:]HOME", num_args = 0.., exclusive = true)]
     pub(super) check: Option<Vec<String>>,
     #[arg(skip)]
-    pub(super) history: Vec<String>,
+    pub(super) history: History,
+}
+
+/// The options of `interlock key add` that a script does not know itself.
+#[derive(Debug, Default, Parser)]
+pub(super) struct History {
+    #[command(flatten)]
+    pub(super) operator: OperatorArgs,
+    #[arg(long, value_enum)]
+    pub(super) protocol: Option<ProtocolName>,
+    #[arg(long, value_name = "FILE")]
+    pub(super) state: Vec<PathBuf>,
+    #[arg(long, value_name = "NUMBER")]
+    pub(super) testnet_run: Option<NonZeroU32>,
+    #[arg(long = "signer", value_name = "SIGNER")]
+    pub(super) signers: Vec<String>,
+    #[command(flatten)]
+    pub(super) policy: PolicyFlags,
+    #[command(flatten)]
+    pub(super) claim: ClaimFlags,
+    #[command(flatten)]
+    pub(super) old_cluster: OldClusterFlags,
+    #[command(flatten)]
+    pub(super) confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub(super) output: OutputFormat,
+}
+
+impl History {
+    /// Whether it has a setting that a keys file gives too.
+    pub(super) fn has_settings(&self) -> bool {
+        self.protocol.is_some()
+            || self.testnet_run.is_some()
+            || !self.signers.is_empty()
+            || self.policy != PolicyFlags::default()
+    }
 }
 
 /// Retire a key. Delete its key files or shares from its signers, if you have a copy of each
@@ -109,12 +148,12 @@ impl Options {
             if is_own { own.push(word.clone()) } else { history.push(word.clone()) }
         }
 
-        let options = Self { history, ..parse(script, &own)? };
+        let options = parse::<Self>(script, &own)?;
         let is_move =
             !(options.update || options.check.is_some() || options.copy_shares || options.delete_old_shares);
-        match options.history.first() {
+        match history.first() {
             Some(word) if !is_move => Err(TaskError::Usage(format!("only the move of a key takes {word:?}"))),
-            _ => Ok(options),
+            _ => Ok(Self { history: parse(script, &history)?, ..options }),
         }
     }
 

@@ -10,6 +10,7 @@ use super::secrets::{Secrets, original};
 use super::shell::each;
 use super::{Task, signers};
 use crate::error::CliError;
+use crate::key::change::{freeze_key, retire_key};
 use crate::key::in_set;
 use crate::script::on_machine;
 use crate::{operator, output};
@@ -54,14 +55,13 @@ pub(super) async fn run(task: &Task, options: &RemoveOptions) -> Result<(), CliE
         task.chain_id
     ))?;
 
-    let reason = format!("--reason={}", options.reason);
     if state.signs_now() {
         task.shell.announce("15m", "removal", name).await;
-        task.command("freeze", std::slice::from_ref(&reason)).await?;
+        freeze_key(&task.client, name, &options.reason).await?;
     }
     if state != KeyState::Retired {
         // The check and the question came before the freeze.
-        task.command("retire", &[reason, "--yes".to_owned(), "--even-if-in-set".to_owned()]).await?;
+        retire_key(&task.client, &task.added_record().await?, &options.reason).await?;
     }
 
     each(&machines, async |machine| close(task, machine).await).await?;

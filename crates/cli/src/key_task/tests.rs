@@ -160,7 +160,7 @@ fn a_move_needs_a_proof_and_passes_the_signing_history_on() {
     let read =
         |line: &str| Options::read(Path::new("add"), &line.split(' ').map(str::to_owned).collect::<Vec<_>>());
     let options = read("--at-height 5 --key-file k --yes --comet-rpc=http://a").unwrap();
-    assert_eq!(options.history, ["--at-height", "5", "--yes"]);
+    assert_eq!((options.history.claim.at_height, options.history.confirm.yes), (Some(5), true));
     assert_eq!(options.proof_rpc(), Some("http://a"));
     assert_eq!(read("--check /a b:/c").unwrap().check.unwrap().len(), 2);
     assert_eq!(read("--check").unwrap().check, Some(Vec::new()));

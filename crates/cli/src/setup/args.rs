@@ -5,6 +5,7 @@ use clap::{ArgGroup, Args};
 use interlock_proto::{Identity, Role};
 use interlock_signer::Address;
 use interlock_tls::host_and_port;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::Display;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -16,7 +17,7 @@ const GUARD_ID_MAX: u64 = 1_000_000;
 const HOST_BYTES_MAX: usize = 253;
 const REGION_BYTES_MAX: usize = interlock_core::Region::BYTES_MAX;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Args, Serialize, Deserialize)]
 pub(crate) struct SetupArgs {
     /// Directory to make; it must not exist
     #[arg(long, value_name = "DIR")]
@@ -63,12 +64,13 @@ pub(crate) struct SetupArgs {
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) valid_days: u32,
     #[command(flatten)]
+    #[serde(skip)]
     pub(crate) output: OutputFormat,
     #[command(flatten)]
     pub(crate) one: OneMachineArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Args, Serialize, Deserialize)]
 #[command(next_help_heading = "For an existing cluster", group = ArgGroup::new("existing").multiple(true))]
 #[group(requires = "existing", conflicts_with_all = ["operators", "viewers", "keys", "split", "from", "longest_rtt_ms", "data_dir"])]
 pub(crate) struct OneMachineArgs {
@@ -112,7 +114,7 @@ impl SetupArgs {
 }
 
 /// `ID=HOST[,REGION]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GuardArg {
     pub(crate) id: u64,
     pub(crate) host: String,
@@ -120,7 +122,7 @@ pub(crate) struct GuardArg {
 }
 
 /// `NAME[=HOST][,REGION]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SignerArg {
     pub(crate) name: String,
     pub(crate) host: Option<String>,
@@ -135,17 +137,26 @@ impl SignerArg {
 }
 
 /// An address of a validator node, from a file or as `CHAIN_ID=ADDRESS`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Listing {
     /// `None`: the file does not say it.
     pub(crate) chain_id: Option<String>,
+    #[serde(serialize_with = "as_text", deserialize_with = "from_text")]
     pub(crate) address: Address,
     /// The index of the signer that reaches it. `None`: all do.
     pub(crate) signer: Option<usize>,
 }
 
+fn as_text<S: Serializer>(address: &Address, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(address)
+}
+
+fn from_text<'de, D: Deserializer<'de>>(from: D) -> Result<Address, D::Error> {
+    String::deserialize(from)?.parse().map_err(serde::de::Error::custom)
+}
+
 /// `NAME=CHAIN_ID`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyArg {
     pub(crate) name: String,
     pub(crate) chain_id: String,

@@ -19,7 +19,6 @@ pub(crate) use args::StepArgs;
 
 use super::args::SetupArgs;
 use super::{create_directory, replace, require_new, write};
-use crate::args::{Cli, Command};
 use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::operator::{OperatorArgs, connect, operator_config};
@@ -27,7 +26,6 @@ use crate::output;
 use crate::pki::{self, file_stem, read_file};
 use crate::script::{MACHINES_FILE, NotPlain, Script, Task, plain_line};
 use args::Step;
-use clap::Parser as _;
 use fleet::{Fleet, Unit};
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
@@ -40,7 +38,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The command line of `setup`.
+/// The [`SetupArgs`] that the script was written with.
 const SETUP_FILE: &str = "setup.json";
 /// The directories of the machines that are not installed yet.
 const CLUSTER_DIRECTORY: &str = "cluster";
@@ -195,9 +193,9 @@ pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
     script.set_path("ca", Some(&context.tls.ca));
     script.set_path("operator", context.operator.config.as_deref());
     let script = script.render(Task::Restore).map_err(RestoreError::from)?;
-    let words: Vec<_> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+    let saved = serde_json::to_string(args).map_err(|error| wrong(&args.dir, &error))?;
     create_directory(&args.dir, |draft| {
-        write(&draft.join(SETUP_FILE), &serde_json::json!(words).to_string())?;
+        write(&draft.join(SETUP_FILE), &saved)?;
         Ok(write(&draft.join("restore"), &script)?)
     })?;
 
@@ -212,10 +210,9 @@ pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
 
 pub(crate) async fn step(args: StepArgs) -> Result<(), CliError> {
     let path = args.dir.join(SETUP_FILE);
-    let parsed = Cli::try_parse_from(read_json::<Vec<String>>(&path)?).map(|cli| cli.command);
-    let Ok(Command::Setup(mut setup)) = parsed else {
-        return Err(wrong(&path, &"it is damaged: run `interlock setup --restore` again"));
-    };
+    let mut setup: SetupArgs = serde_json::from_str(&read_file(&path)?).map_err(|_| {
+        wrong(&path, &"it is damaged, or of another release: run `interlock setup --restore` again")
+    })?;
     setup.dir.clone_from(&args.dir);
     if let Some(text) = &args.attestation {
         attestation::check(text)?;

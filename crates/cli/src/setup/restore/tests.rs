@@ -4,6 +4,8 @@ use super::fleet::{Gap, Stop};
 use super::layout::Endpoint;
 use super::services::{Action, action, updated_config};
 use super::*;
+use crate::args::{Cli, Command};
+use clap::Parser as _;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Claim, ClusterId, KeyId};
 use interlock_node::RosterMember;
@@ -72,6 +74,14 @@ fn cluster(is_new: bool) -> NewCluster {
 fn issued() -> Vec<(Identity, Option<String>)> {
     let owners = [("1", Role::Node), ("2", Role::Node), ("3", Role::Node), ("alpha", Role::Signer)];
     owners.map(|(name, role)| (Identity::new(name, role).unwrap(), Some(String::new()))).into()
+}
+
+#[test]
+fn each_step_gets_the_options_of_setup() {
+    let given =
+        setup("--machine a=b,fra --node c=tcp://d:1 --node e=unix:///f --lost 1,g --backup h --valid-days 7");
+    let saved: SetupArgs = serde_json::from_str(&serde_json::to_string(&given).unwrap()).unwrap();
+    assert_eq!(format!("{saved:?}"), format!("{given:?}"));
 }
 
 #[test]
