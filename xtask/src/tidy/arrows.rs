@@ -28,6 +28,8 @@ const fn arrow(
 
 const CORE: &str = "interlock-core";
 const DEMO: &str = "interlock-demo";
+const DEMOS: &str = "interlock-demos";
+const REPORT: &str = "interlock-report";
 const DOCUMENT: &str = "interlock-document";
 const MESSAGES: &str = "interlock-messages";
 const PERMIT: &str = "interlock-permit";
@@ -65,7 +67,7 @@ const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 
-const ARROWS: [Arrow; 42] = [
+const ARROWS: [Arrow; 44] = [
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
@@ -80,7 +82,6 @@ const ARROWS: [Arrow; 42] = [
     arrow(PLANNER, &[CORE, HEALTH], &[DISK]),
     arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
-    arrow(RESTORE, &[CORE, DISK, STORE], &[]),
     arrow(HTTP, &[HOST], &[TLS]),
     arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
@@ -136,13 +137,17 @@ const ARROWS: [Arrow; 42] = [
     arrow(BENCH, &[CORE, PROTO, CLIENT, HTTP], &[]),
     // It runs beside the keys: no guard node, agent or toy chain.
     arrow(COMMAND, &[CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, CLIENT, SIGNER, TELEMETRY, TLS], &[]),
+    arrow(RESTORE, &[CORE, CLIENT, COMMAND, DISK, MESSAGES, NODE, SIGNER, STORE], &[]),
+    arrow(REPORT, &[CORE, CLIENT, COMMAND, DISK, HEALTH, NODE, PROTO, SIGNER], &[]),
+    // Not NODE and not SIGNER: it starts them as processes.
+    arrow(DEMOS, &[CORE, CLIENT, COMMAND, HTTP, MESSAGES, PROTO, TOYCHAIN], &[]),
     arrow(
         CLI,
         &[
-            CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH,
-            CHAOS, CHECKER, COMMAND, TLS, HTTP, HEALTH, RESTORE,
+            CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, BENCH, CHAOS,
+            CHECKER, COMMAND, TLS, HTTP, HEALTH, RESTORE, REPORT, DEMOS,
         ],
-        &[GATE, HOST, LEASE, PRIVVAL, STORE, TESTKIT],
+        &[GATE, HOST, LEASE, PRIVVAL, STORE, TESTKIT, TOYCHAIN],
     ),
     arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, LEASE, PROTO, TLS, TESTKIT], &[]),
     arrow(
