@@ -2,7 +2,7 @@
 
 use crate::kind::Kind;
 use crate::problem::{Problem, Subject};
-use crate::process::{Certificate, ProcessFacts, assess_revocations, assess_signer};
+use crate::process::{ProcessFacts, assess_revocations, assess_signer};
 use interlock_core::{KeyId, KeyName, SignerId};
 
 /// Whether a majority confirms the leader. Each failure has its reason.
@@ -13,11 +13,10 @@ pub enum Confirmation {
     TwoClusters(String),
 }
 
-/// The answer of a guard node, as far as every release gives it.
+/// The answer of a guard node.
 #[derive(Debug, Clone, Default)]
 pub struct NodeAnswer {
     pub is_admitted: bool,
-    pub certificates: Vec<Certificate>,
     pub certificate_error: Option<String>,
     /// Certificates that it accepts, although another node knows them as revoked.
     pub missing_serials: Vec<String>,
@@ -28,10 +27,8 @@ pub struct AnswerFacts {
     pub confirmation: Confirmation,
     /// Each configured node. `None`: it did not answer.
     pub nodes: Vec<(u64, Option<NodeAnswer>)>,
-    /// The number of keys that were read. `None`: the leader did not list them.
+    /// The number of keys that were read. `None`: the leader did not list them, or did not judge them.
     pub keys: Option<usize>,
-    /// The leader does not say how the keys are.
-    pub has_unjudged_keys: bool,
     /// Keys whose watermark is in the future. Guard nodes do not know the time of a network.
     pub future_watermarks: Vec<(KeyName, KeyId, String)>,
     /// Signers that are registered for a key or configured on this machine, but not connected.
@@ -39,7 +36,7 @@ pub struct AnswerFacts {
     pub signers: Vec<ProcessFacts>,
 }
 
-/// The guard nodes report some of these problems too, with more details. Older releases do not.
+/// The guard nodes report some of these problems too, with more details.
 pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
     let cluster = &Subject::Cluster;
     let of_cluster = match (&facts.confirmation, facts.keys) {
@@ -48,10 +45,6 @@ pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
         (_, None) => Some(Problem::of(Kind::NoLeader, cluster, "its keys are not known")),
         (_, Some(0)) => {
             Some(Problem::of(Kind::NoKeys, cluster, "it has no keys that your certificate may see: add one"))
-        }
-        _ if facts.has_unjudged_keys => {
-            let text = "the health of its keys is unknown: the leader runs an older release";
-            Some(Problem::of(Kind::OlderRelease, cluster, text))
         }
         _ => None,
     };
@@ -78,7 +71,6 @@ fn assess_answer(node: &Subject, answer: &NodeAnswer, found: &mut Vec<Problem>) 
     if !answer.is_admitted {
         found.push(Problem::of(Kind::NodeNotAdmitted, node, "it is not admitted yet"));
     }
-    found.extend(answer.certificates.iter().map(|certificate| certificate.problem(node)));
     found.extend(answer.certificate_error.iter().map(|error| {
         Problem::of(Kind::CertificateFilesWrong, node, format!("new certificates not used: {error}"))
     }));

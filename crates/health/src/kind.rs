@@ -87,7 +87,6 @@ kinds! {
     Slow "slow" Advice Own [] Advice "docs/operating/failover.md",
     TooFewVoters "too_few_voters" Warning Own [] TooFewVoters "InterlockTooFewVoters",
     NoKeys "no_keys" Warning Own [] Problem "docs/operating/keys.md",
-    OlderRelease "older_release" Warning Command [] VersionsDiffer "docs/operating/upgrading.md",
     OldRules "old_rules" Advice Own [] Advice "docs/operating/upgrading.md",
     NoBackup "no_backup" Warning Own [] Problem "docs/operating/backup-and-restore.md",
     SignedUnapproved "signed_unapproved" Critical Own [KEY STOPS LISTED DANGER] Alarm "InterlockAlarm",

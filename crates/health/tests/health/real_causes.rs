@@ -13,7 +13,6 @@ const WITNESS: &str = "crates/cli/tests/table/problems/witness.rs";
 const NODES: &str = "crates/node/tests/nodes/problems.rs";
 const WEBHOOK: &str = "crates/node/tests/nodes/webhook.rs";
 const DETECTOR: &str = "crates/node/src/placement/driver_tests.rs";
-const UPGRADE: &str = "chaos-tests/tests/processes/upgrade.rs";
 const DIVERGENCE: &str = "crates/node/tests/nodes/divergence.rs";
 
 /// The file and the name of the test. A new kind does not compile until it is here.
@@ -80,9 +79,6 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         NodeUnconfirmed => {
             (DIVERGENCE, "without_a_majority_all_stop_and_serve_nobody_until_one_confirms_them")
         }
-
-        // Only `cargo xtask upgrade` has the program that causes it.
-        OlderRelease => (UPGRADE, "status_says_if_the_leader_is_too_old_to_judge_keys"),
     }
 }
 

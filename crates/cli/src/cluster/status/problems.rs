@@ -102,7 +102,6 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
         nodes: nodes.collect(),
         // Without the problems that the leader finds, nothing is known about the keys.
         keys: health_of_leader(cluster).and(cluster.keys.as_ref()).map(Vec::len),
-        has_unjudged_keys: false,
         future_watermarks: future.collect(),
         disconnected: disconnected.into_iter().filter_map(|name| SignerId::parse(name).ok()).collect(),
         signers: cluster
@@ -116,7 +115,6 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
 fn node_answer(node: &NodeView) -> NodeAnswer {
     NodeAnswer {
         is_admitted: node.admitted != Some(false),
-        certificates: Vec::new(),
         certificate_error: node.certificate_problem.clone(),
         missing_serials: node.revocations.iter().flat_map(|it| it.missing_serials.iter().cloned()).collect(),
     }
