@@ -148,6 +148,8 @@ proptest! {
         (has_mark, wide, has_crlf) in any::<(bool, Option<bool>, bool)>(),
         blank_lines in 0..3_usize,
     ) {
+        // Only the mark shows that a file is UTF-16.
+        let has_mark = has_mark || wide.is_some();
         let (editor, scratch) = (Editor { has_mark, wide, has_crlf, blank_lines }, tempfile::tempdir().unwrap());
         let mut faults = Vec::new();
         for (name, text, reader) in samples() {

@@ -5,79 +5,15 @@
 
 mod forms;
 mod stream;
+mod text;
 
 pub use forms::{UniqueMap, explain_yaml, json_entries, quoted_or_not, yaml};
 pub use stream::json_stream;
+pub use text::{NoText, decode, open, read_opened, read_text};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::error::Category;
-use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, ErrorKind, Read as _};
-use std::path::Path;
-
-/// Opens a file. The system would also open a directory.
-pub fn open(path: &Path) -> io::Result<File> {
-    if path.is_dir() {
-        return Err(io::Error::new(ErrorKind::IsADirectory, "it is a directory: give the path of a file"));
-    }
-    File::open(path)
-}
-
-/// Reads a text of limited size, in the encodings that editors and shells write.
-pub fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > bytes_max {
-        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("it is larger than {bytes_max} bytes")));
-    }
-    match decode(&bytes).map_err(io::Error::other)? {
-        // Plain UTF-8 is not copied: a signing history can have 200 MiB.
-        Cow::Borrowed(text) if text.len() == bytes.len() => {}
-        text => return Ok(text.into_owned()),
-    }
-    String::from_utf8(bytes).map_err(io::Error::other)
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the file is not text: save it as UTF-8")]
-pub struct NoText;
-
-/// Decodes UTF-8 and UTF-16, with or without a byte-order mark.
-/// UTF-16 text is decoded without reallocation, so that no copies of a secret stay in memory.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NoText> {
-    match encoding_of(bytes) {
-        (mark, Some(unit)) => utf16(&bytes[mark..], unit),
-        (mark, None) => std::str::from_utf8(&bytes[mark..]).map(Cow::Borrowed).map_err(|_| NoText),
-    }
-}
-
-/// Converts two bytes to a UTF-16 code unit, in the byte order of the file.
-type DecodeUnit = fn([u8; 2]) -> u16;
-
-/// The length of the byte-order mark, and the encoding, from the first three bytes. `None`: it is UTF-8.
-fn encoding_of(bytes: &[u8]) -> (usize, Option<DecodeUnit>) {
-    match bytes {
-        [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
-        [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
-        // These files start with an ASCII character, which has no zero byte in UTF-8.
-        [(1..), 0, ..] => (0, Some(u16::from_le_bytes)),
-        [0, (1..), ..] => (0, Some(u16::from_be_bytes)),
-        [0xef, 0xbb, 0xbf, ..] => (3, None),
-        _ => (0, None),
-    }
-}
-
-fn utf16(bytes: &[u8], unit: DecodeUnit) -> Result<Cow<'_, str>, NoText> {
-    let (units, []) = bytes.as_chunks::<2>() else { return Err(NoText) };
-    // A unit needs at most three bytes.
-    let mut text = String::with_capacity(units.len() * 3);
-    for character in char::decode_utf16(units.iter().map(|bytes| unit(*bytes))) {
-        text.push(character.map_err(|_| NoText)?);
-    }
-    Ok(Cow::Owned(text))
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}{}", .found.map(|found| format!("; the file looks like {found}")).unwrap_or_default())]
@@ -181,30 +117,6 @@ mod tests {
     #[serde(deny_unknown_fields)]
     struct Sample {
         height: String,
-    }
-
-    const TEXT: &str = "{\"height\": \"7 \u{20ac}\"}\r\n";
-
-    #[test]
-    fn text_is_read_as_editors_and_shells_save_it() {
-        let utf16 = |unit: fn(u16) -> [u8; 2], mark: &[u8]| {
-            [mark, &TEXT.encode_utf16().flat_map(unit).collect::<Vec<u8>>()].concat()
-        };
-        for bytes in [
-            TEXT.as_bytes().to_vec(),
-            [&[0xef, 0xbb, 0xbf], TEXT.as_bytes()].concat(),
-            utf16(u16::to_le_bytes, &[0xff, 0xfe]),
-            utf16(u16::to_be_bytes, &[0xfe, 0xff]),
-            utf16(u16::to_le_bytes, &[]),
-            utf16(u16::to_be_bytes, &[]),
-        ] {
-            let text = decode(&bytes).unwrap();
-            assert_eq!(json::<Sample>(&text).unwrap().height, "7 \u{20ac}", "{bytes:?}");
-        }
-        for bytes in [&[0xff, 0xfe, b'{'][..], &[b'{', 0x80], &[0xff, 0xfe, 0x00, 0xd8]] {
-            assert_eq!(decode(bytes), Err(NoText), "{bytes:?}");
-        }
-        assert_eq!(decode(&[]).unwrap(), "");
     }
 
     #[test]

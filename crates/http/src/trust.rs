@@ -1,6 +1,7 @@
 //! Which server certificates are accepted, and the client certificate.
 
 use crate::target::TargetError;
+use interlock_document::read_text;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,6 +11,8 @@ use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore};
 
+/// The file of all public CAs has about 250 KiB.
+const AUTHORITIES_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// Environment variable with the path of another file of public CAs. OpenSSL uses the same variable.
 const SYSTEM_FILE: &str = "SSL_CERT_FILE";
 /// Where distributions keep that file: Debian and Alpine, Fedora, SUSE, the BSDs.
@@ -42,8 +45,8 @@ pub(crate) fn connector(
     let path = authorities.map_or_else(system_authorities, Path::to_owned);
     let unreadable = |reason: String| TargetError::Authorities { path: path.clone(), reason };
     let mut roots = RootCertStore::empty();
-    let certificates = CertificateDer::pem_file_iter(&path).map_err(|error| unreadable(error.to_string()))?;
-    for certificate in certificates {
+    let text = read_text(&path, AUTHORITIES_BYTES_MAX).map_err(|error| unreadable(error.to_string()))?;
+    for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
         let certificate = certificate.map_err(|error| unreadable(pem_problem(&error)))?;
         // A file of the system may have a certificate that this library rejects. The others still count.
         let _skipped = roots.add(certificate);

@@ -3,10 +3,10 @@
 //! Invariant: a secret is wiped from memory and never printed.
 
 use interlock_core::text::word;
+use interlock_document as document;
 use interlock_gate::StoreError;
 use interlock_host::credentials;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use zeroize::Zeroizing;
@@ -49,14 +49,9 @@ fn unusable(path: &Path, problem: &dyn std::fmt::Display) -> StoreError {
 }
 
 fn read(path: &Path) -> io::Result<(Zeroizing<String>, u32)> {
-    let file = File::open(path)?;
+    let file = document::open(path)?;
     let mode = file.metadata()?.permissions().mode() & 0o777;
-    // Reserve enough memory now: if the buffer grew, it would leave copies of the secret behind.
-    let mut text = Zeroizing::new(String::with_capacity(SECRET_BYTES_MAX as usize + 1));
-    file.take(SECRET_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > SECRET_BYTES_MAX {
-        return Err(io::Error::other(format!("it has more than {SECRET_BYTES_MAX} bytes")));
-    }
+    let mut text = document::read_opened(&file, SECRET_BYTES_MAX)?;
     let length = text.trim_end_matches(['\r', '\n']).len();
     text.truncate(length);
     Ok((text, mode))
@@ -88,6 +83,7 @@ pub(super) mod tests {
             read_secret(&path).map(|secret| secret.to_string()).map_err(|error| error.to_string())
         };
         assert_eq!(read("12 34 \r\n", 0o600).unwrap(), "12 34 ");
+        assert_eq!(read("\u{feff}1234\r\n", 0o600).unwrap(), "1234");
         for (text, mode, part) in [
             ("sEcReT", 0o640, "chmod 600"),
             ("sEcReT", 0o440, "0440"),

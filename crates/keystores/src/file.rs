@@ -17,7 +17,7 @@ use k256::ecdsa;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -138,20 +138,17 @@ pub fn public_half(path: &Path) -> Result<SchemeKey, KeyFileError> {
 }
 
 fn open(path: &Path) -> Result<File, KeyFileError> {
-    File::open(path).map_err(|source| KeyFileError::Read { path: path.to_owned(), source })
+    document::open(path).map_err(|source| KeyFileError::Read { path: path.to_owned(), source })
 }
 
 fn read(path: &Path, file: File) -> Result<Zeroizing<String>, KeyFileError> {
-    let malformed = |reason: String| KeyFileError::Malformed { path: path.to_owned(), reason };
-    // Reserve enough memory now: if the buffer grew, it would leave copies of the secret behind.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(KEY_FILE_MAX_BYTES as usize + 1));
-    let read = file.take(KEY_FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
-    read.map_err(|source| KeyFileError::Read { path: path.to_owned(), source })?;
-    if bytes.len() as u64 > KEY_FILE_MAX_BYTES {
-        return Err(malformed(format!("it has more than {KEY_FILE_MAX_BYTES} bytes")));
-    }
-    let text = document::decode(&bytes).map_err(|error| malformed(error.to_string()))?;
-    Ok(Zeroizing::new(text.into_owned()))
+    let path = path.to_owned();
+    document::read_opened(&file, KEY_FILE_MAX_BYTES).map_err(|source| match source.kind() {
+        ErrorKind::FileTooLarge | ErrorKind::InvalidData => {
+            KeyFileError::Malformed { path, reason: source.to_string() }
+        }
+        _ => KeyFileError::Read { path, source },
+    })
 }
 
 fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {

@@ -15,8 +15,7 @@ use interlock_document as document;
 use interlock_gate::{Key, SchemeKey, SecretKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -318,17 +317,8 @@ pub(super) fn read_keystore(file: &Path) -> Result<Zeroizing<String>, KeyFailure
 
 /// Reads a file that may contain a secret.
 pub(super) fn read_text(path: &Path) -> Result<Zeroizing<String>, KeyFailure> {
-    let failed = |error: io::Error| KeyFailure::new(path, format!("it cannot be read: {error}"));
-    let file = File::open(path).map_err(failed)?;
-    let length = file.metadata().map_err(failed)?.len();
-    if length > FILE_MAX_BYTES {
-        return Err(KeyFailure::new(path, format!("it has more than {FILE_MAX_BYTES} bytes")));
-    }
-    // Reserve enough memory now: if the buffer grew, it would leave copies of the secret behind.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(length as usize + 1));
-    file.take(FILE_MAX_BYTES).read_to_end(&mut bytes).map_err(failed)?;
-    let text = document::decode(&bytes).map_err(|error| KeyFailure::new(path, error))?;
-    Ok(Zeroizing::new(text.into_owned()))
+    document::read_text(path, FILE_MAX_BYTES)
+        .map_err(|error| KeyFailure::new(path, format!("it cannot be read: {error}")))
 }
 
 pub(super) fn sorted(folder: &Path) -> io::Result<Vec<PathBuf>> {

@@ -434,7 +434,7 @@ fn a_later_line_is_no_password_and_a_huge_file_is_not_read_in_part() {
     let folder = folder(&[("password", "\npw\n")]);
     let file = folder.path().join("password");
     assert!(PasswordFile::FirstLine(file.clone()).read().is_err_and(|it| it.reason.contains("blank")));
-    File::create(&file).unwrap().set_len(FILE_MAX_BYTES + 1).unwrap();
+    std::fs::File::create(&file).unwrap().set_len(FILE_MAX_BYTES + 1).unwrap();
     assert!(read_text(&file).is_err_and(|it| it.reason.contains("more than")));
 }
 

@@ -3,10 +3,10 @@
 use crate::error::TlsError;
 use crate::material::TlsMaterial;
 use crate::trust::{AuthorityList, Trust};
+use interlock_document as document;
 use interlock_host::credentials;
 use serde::Deserialize;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::ErrorKind;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -32,7 +32,7 @@ pub struct TlsFiles {
 pub(crate) struct Contents {
     pub(crate) ca: Vec<u8>,
     pub(crate) cert: Vec<u8>,
-    pub(crate) key: Zeroizing<Vec<u8>>,
+    pub(crate) key: Zeroizing<String>,
 }
 
 impl TlsFiles {
@@ -55,7 +55,7 @@ impl TlsFiles {
 
     pub(crate) fn read_ca(&self) -> Result<Vec<u8>, TlsError> {
         let (ca, _) = read_pem("CA certificate", &self.ca, "CERTIFICATE")?;
-        Ok(ca.to_vec())
+        Ok(ca.as_bytes().to_vec())
     }
 
     pub(crate) fn read(&self) -> Result<Contents, TlsError> {
@@ -65,7 +65,7 @@ impl TlsFiles {
         if mode & KEY_MODE_FORBIDDEN != 0 {
             return Err(TlsError::Permissions { path: self.key.clone(), mode });
         }
-        Ok(Contents { ca, cert: cert.to_vec(), key })
+        Ok(Contents { ca, cert: cert.as_bytes().to_vec(), key })
     }
 }
 
@@ -74,23 +74,26 @@ fn read_pem(
     what: &'static str,
     path: &Path,
     label: &'static str,
-) -> Result<(Zeroizing<Vec<u8>>, u32), TlsError> {
+) -> Result<(Zeroizing<String>, u32), TlsError> {
     let failed = |source| TlsError::Read { what, path: path.to_owned(), source };
-    let file = File::open(path).map_err(failed)?;
+    let file = document::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
-    let mut bytes = Zeroizing::new(Vec::new());
-    file.take(PEM_FILE_MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > PEM_FILE_MAX_BYTES {
-        return Err(failed(io::Error::other(format!("it has more than {PEM_FILE_MAX_BYTES} bytes"))));
-    }
+    let text = document::read_opened(&file, PEM_FILE_MAX_BYTES).map_err(|source| match source.kind() {
+        // A file that is being copied can have zero bytes. So this is no lasting error of the configuration.
+        ErrorKind::InvalidData => {
+            TlsError::Malformed { what, path: path.to_owned(), reason: format!("it is not PEM: {source}") }
+        }
+        _ => failed(source),
+    })?;
+
     // The label of a private key may start with its type, as in "EC PRIVATE KEY".
-    let found = bytes.split(|byte| *byte == b'\n').any(|line| {
-        let inner = line.trim_ascii().strip_prefix(b"-----BEGIN ");
-        let inner = inner.and_then(|rest| rest.strip_suffix(b"-----"));
-        inner.is_some_and(|inner| inner.ends_with(label.as_bytes()))
+    let found = text.lines().any(|line| {
+        let inner = line.trim_ascii().strip_prefix("-----BEGIN ");
+        let inner = inner.and_then(|rest| rest.strip_suffix("-----"));
+        inner.is_some_and(|inner| inner.ends_with(label))
     });
     if found {
-        Ok((bytes, mode))
+        Ok((text, mode))
     } else {
         Err(TlsError::NotPem { what, path: path.to_owned(), expected: label })
     }

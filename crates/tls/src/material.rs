@@ -314,7 +314,7 @@ impl Current {
             .collect::<Result<_, _>>()
             .map_err(|error| malformed(files, damage::of_pem(&error)))?;
         // The library's error may contain text from the file, so it is dropped.
-        let key = PrivateKeyDer::from_pem_slice(&contents.key).map_err(|_| TlsError::NotPem {
+        let key = PrivateKeyDer::from_pem_slice(contents.key.as_bytes()).map_err(|_| TlsError::NotPem {
             what: "private key",
             path: files.key.clone(),
             expected: "PRIVATE KEY",

@@ -72,6 +72,13 @@ fn each_unusable_file_is_named() {
     let swapped = TlsFiles { key: files.cert.clone(), ..files.clone() };
     assert!(matches!(swapped.load(), Err(TlsError::NotPem { what: "private key", .. })));
 
+    let other = TlsFiles { ca: directory.path().join("other.pem"), ..files.clone() };
+    let marked = format!("\u{feff}{}", std::fs::read_to_string(&files.ca).unwrap().replace('\n', "\r\n"));
+    std::fs::write(&other.ca, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    other.load().unwrap();
+    std::fs::write(&other.ca, [0x30, 0x82, 0x01, 0x00]).unwrap();
+    assert!(matches!(other.load(), Err(TlsError::Malformed { what: "CA certificate", .. })));
+
     for mode in [0o644, 0o660, 0o604, 0o601] {
         std::fs::set_permissions(&files.key, std::fs::Permissions::from_mode(mode)).unwrap();
         let error = files.load().unwrap_err();

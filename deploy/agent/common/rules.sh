@@ -8,6 +8,14 @@ fail() {
   exit 1
 }
 
+# The shell takes a byte-order mark or a carriage return for a part of a word.
+require_plain_text() {
+  case $(od -An -N3 -tx1 "$1") in
+    " ef bb bf" | " ff fe"* | " fe ff"* | *" 00"*) fail "$1 has a byte-order mark, or is UTF-16: convert it with dos2unix" ;;
+  esac
+  ! grep -q "$(printf '\r')" "$1" || fail "$1 has CRLF line ends: convert it with dos2unix"
+}
+
 # In check: whether this host has the lease.
 is_holder() { [ "${INTERLOCK_EPOCH:-0}" != 0 ]; }
 

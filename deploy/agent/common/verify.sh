@@ -5,10 +5,7 @@ conf=${1:?give the path of the .conf of your chain}
 . "${0%/*}/rules.sh"
 
 { [ -f "$conf" ] && [ -r "$conf" ]; } || fail "cannot read $conf: copy it from the folder of your chain"
-case $(od -An -N3 -tx1 "$conf") in
-  " ef bb bf" | " ff fe"* | " fe ff"* | *" 00"*) fail "$conf has a byte-order mark, or is UTF-16: convert it with dos2unix" ;;
-esac
-! grep -q "$(printf '\r')" "$conf" || fail "$conf has CRLF line ends: convert it with dos2unix"
+require_plain_text "$conf"
 . "$conf"
 placeholder=$(set | sed -n 's/^\([A-Z_]*\)=.*CHANGE_ME.*/\1/p' | tail -n 1)
 [ -z "$placeholder" ] || fail "$placeholder still has the placeholder of the example: set it in $conf"

@@ -2,8 +2,9 @@
 # For ExecStart of keyfile@.service: runs the node with the key of its role. Arguments: keyfile.conf, and the role.
 set -eu
 conf=${1:?give the path of keyfile.conf}
-. "$conf"
 . "${0%/*}/../common/rules.sh"
+require_plain_text "$conf"
+. "$conf"
 . "${0%/*}/keys.sh"
 
 role=${2:-}

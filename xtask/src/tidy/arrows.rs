@@ -82,9 +82,9 @@ const ARROWS: [Arrow; 44] = [
     arrow(PLANNER, &[CORE, HEALTH], &[DISK]),
     arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
-    arrow(HTTP, &[HOST], &[TLS]),
-    arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
-    arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
+    arrow(HTTP, &[DOCUMENT, HOST], &[TLS]),
+    arrow(TELEMETRY, &[DOCUMENT, HOST, HTTP], &[TESTKIT]),
+    arrow(TLS, &[DOCUMENT, HOST, PROTO], &[TESTKIT]),
     arrow(
         NODE,
         &[CORE, DISK, HEALTH, HOST, PLANNER, PROTO, STORE, TELEMETRY, TLS],

@@ -217,6 +217,16 @@ fn verify_names_an_encoding_that_the_shell_cannot_read() {
     }
 }
 
+/// systemd starts the node without the agent, so no `verify` has run before.
+#[test]
+fn the_start_of_a_node_names_line_ends_that_the_shell_cannot_read() {
+    let host = host();
+    std::fs::write(host.path().join("c"), "NODE_USER=node\r\n\r\n").unwrap();
+    let mut command = Command::new(example("keyfile/start.sh"));
+    let output = command.args(["./c", "follower"]).current_dir(host.path()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("CRLF line ends"), "{output:?}");
+}
+
 /// Bug: a hook took each identity but `IDENTITY` for passive.
 #[test]
 fn a_node_with_the_staked_identity_is_never_called_passive() {

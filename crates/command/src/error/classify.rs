@@ -43,7 +43,7 @@ pub fn tls_code(error: &TlsError) -> &'static Code {
 pub fn token_code(error: &TokenError, wrong: &'static Code) -> &'static Code {
     match error {
         TokenError::Read { source, .. } => read_code(source, wrong),
-        TokenError::Unsound { .. } | TokenError::NoVariable { .. } => wrong,
+        TokenError::Unsound { .. } | TokenError::Quoted { .. } | TokenError::NoVariable { .. } => wrong,
     }
 }
 

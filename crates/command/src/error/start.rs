@@ -64,7 +64,7 @@ pub fn tls(error: &TlsError) -> bool {
 pub fn token(error: &TokenError) -> bool {
     match error {
         TokenError::Read { source, .. } => is_absent(source),
-        TokenError::Unsound { .. } | TokenError::NoVariable { .. } => false,
+        TokenError::Unsound { .. } | TokenError::Quoted { .. } | TokenError::NoVariable { .. } => false,
     }
 }
 

@@ -139,5 +139,5 @@ impl<'a> ShareFiles<'a> {
 
 fn read(disk: &dyn Disk, path: &Path) -> Option<Share> {
     let bytes = Zeroizing::new(read_all(disk, path, FILE_BYTES_MAX).ok()?);
-    Share::parse(&Zeroizing::new(interlock_document::decode(&bytes).ok()?.into_owned())).ok()
+    Share::parse(&interlock_document::decode(&bytes).ok()?).ok()
 }

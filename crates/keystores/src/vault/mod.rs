@@ -23,6 +23,8 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 pub(super) const TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
+/// Largest `client_cert_file`.
+const CHAIN_BYTES_MAX: u64 = 1024 * 1024;
 const NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 /// Agents that add their own token may require this header, as proof that a browser was not tricked into the request.
 const REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
@@ -224,11 +226,11 @@ impl VaultKey {
         let target = self.target.clone();
         let settings = Settings { authorities: self.ca_file.as_deref(), ..SIGNING };
         let Some((certificate, key)) = &self.client else { return Server::open(target, &settings) };
-        let chain = std::fs::read(certificate).map_err(|error| {
+        let chain = interlock_document::read_text(certificate, CHAIN_BYTES_MAX).map_err(|error| {
             StoreError::Refused(format!("client_cert_file {}: {error}", certificate.display()))
         })?;
         let key = read_private(key)?;
-        let certificate = Some(ClientCertificate { chain: &chain, key: key.as_bytes() });
+        let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
         Server::open(target, &Settings { certificate, ..settings })
     }
 

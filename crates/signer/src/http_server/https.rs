@@ -2,8 +2,10 @@
 
 use crate::config::HttpsConfig;
 use interlock_core::text::word;
+use interlock_document::read_text;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
@@ -18,6 +20,8 @@ use tokio_rustls::rustls::{
 };
 use zeroize::Zeroizing;
 
+const FILE_BYTES_MAX: u64 = 1024 * 1024;
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {reason}", file.display())]
 pub struct HttpsError {
@@ -31,20 +35,26 @@ fn failed(file: &Path, reason: impl ToString) -> HttpsError {
 }
 
 /// Reads a PEM file. Web3Signer uses a PKCS#12 file instead. The error for such a file explains how to convert it.
-fn read(file: &Path) -> Result<Zeroizing<Vec<u8>>, HttpsError> {
-    let bytes = std::fs::read(file).map(Zeroizing::new).map_err(|error| failed(file, error))?;
-    if bytes.windows(11).any(|bytes| bytes == b"-----BEGIN ") {
-        return Ok(bytes);
-    }
+fn read(file: &Path) -> Result<Zeroizing<String>, HttpsError> {
+    let problem = match read_text(file, FILE_BYTES_MAX) {
+        Ok(text) if text.contains("-----BEGIN ") => return Ok(text),
+        Ok(_) => "it is not PEM".to_owned(),
+        Err(error) if error.kind() == ErrorKind::InvalidData => format!("it is not PEM ({error})"),
+        Err(error) => return Err(failed(file, error)),
+    };
+
     let pem = file.with_extension("pem");
     let (name, pem) = (word(file.display()), word(pem.display()));
     let command = format!("openssl pkcs12 -in {name} -out {pem} -nodes");
-    Err(failed(file, format!("it is not PEM; convert it once with `{command}`, then use {pem}")))
+    Err(failed(
+        file,
+        format!("{problem}; if it is PKCS#12, convert it once with `{command}`, then use {pem}"),
+    ))
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, HttpsError> {
-    let bytes = read(file)?;
-    let found = CertificateDer::pem_slice_iter(&bytes).collect::<Result<Vec<_>, _>>();
+    let text = read(file)?;
+    let found = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
     let found = found.map_err(|error| failed(file, error))?;
     if found.is_empty() { Err(failed(file, "it has no certificate")) } else { Ok(found) }
 }
@@ -54,7 +64,7 @@ impl HttpsConfig {
         let provider = interlock_tls::crypto_provider();
         let chain = certificates(&self.cert)?;
         // Do not show the parser's error: it could quote the key.
-        let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?)
+        let key = PrivateKeyDer::from_pem_slice(read(&self.key)?.as_bytes())
             .map_err(|_| failed(&self.key, "it has no private key that is not encrypted"))?;
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let config =
@@ -85,7 +95,7 @@ fn issued_by(file: &Path, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn Clie
 
 /// The fingerprints of a list in Web3Signer's form.
 pub(crate) fn fingerprints(file: &Path) -> Result<BTreeSet<[u8; 32]>, HttpsError> {
-    let text = std::fs::read_to_string(file).map_err(|error| failed(file, error))?;
+    let text = read_text(file, FILE_BYTES_MAX).map_err(|error| failed(file, error))?;
     let lines = (1..).zip(text.lines().map(str::trim));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
     let fingerprint = |(number, line): (usize, &str)| {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use zeroize::Zeroizing;
 
 /// Far above any node's configuration or state file.
 const TEXT_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -140,7 +141,7 @@ fn locking_process(locks: &str, device: u64, inode: u64) -> Option<u32> {
 }
 
 /// Reads a file of text that people or programs wrote.
-pub(crate) fn read_text(path: &Path) -> io::Result<String> {
+pub(crate) fn read_text(path: &Path) -> io::Result<Zeroizing<String>> {
     document::read_text(path, TEXT_BYTES_MAX)
 }
 
