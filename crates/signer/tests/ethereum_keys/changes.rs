@@ -174,7 +174,7 @@ impl World {
         for number in 0..self.accounts.len() {
             if self.operators.knows(self.accounts[number].id) {
                 self.accounts[number].is_forgotten = true;
-                self.state_truth(number, false);
+                self.state_truth(number);
             }
         }
         if !was_frozen && self.accounts[account].is_frozen {
@@ -183,15 +183,10 @@ impl World {
         }
     }
 
-    /// States what a key signed, as an operator must if the guard cluster knows less. `from_now` also excludes the
-    /// current epoch. A key that was added after an earlier restore needs more than the last statement.
-    fn state_truth(&mut self, account: usize, from_now: bool) {
+    /// States what a key signed, as an operator must if the guard cluster knows less.
+    fn state_truth(&mut self, account: usize) {
         let one = &mut self.accounts[account];
-        let mut reached = one.story.reached();
-        if from_now {
-            let epochs = Some((self.epoch - 1, self.epoch));
-            reached.join(&Reached { slot: Some(self.epoch * 32 + 31), epochs });
-        }
+        let reached = one.story.reached();
         // A key that is added again is new to the cluster.
         one.is_forgotten |= !self.operators.knows(one.id);
         self.operators.state(&one.public_key, &reached, one.is_frozen);
@@ -205,9 +200,11 @@ impl World {
         for host in &mut self.hosts {
             host.stop().await;
         }
-        let is_first = self.operators.restore(choice);
+        let truth: Vec<_> =
+            self.accounts.iter().map(|account| (account.id, account.story.reached())).collect();
+        self.operators.restore(choice, &truth);
         self.note("restore".to_owned());
-        // Signers may enroll before the statements. Then they leave out the keys of which the cluster knows too little.
+        // Signers may enroll before the statements. Then they leave out the keys that the cluster lacks.
         let is_early = self.random.one_in(2);
         if is_early {
             for host in &mut self.hosts {
@@ -217,7 +214,7 @@ impl World {
         }
         for (account, was_known) in known.into_iter().enumerate() {
             if was_known || self.operators.knows(self.accounts[account].id) {
-                self.state_truth(account, !is_first);
+                self.state_truth(account);
             }
         }
         for signer in 0..2 {

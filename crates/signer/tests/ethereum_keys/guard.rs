@@ -3,6 +3,7 @@
 use super::client::MAINNET;
 use super::oracle::Reached;
 use interlock_client::fake_guard::FakeGuard;
+use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{
@@ -39,7 +40,6 @@ fn mainnet() -> ChainIdentity {
 impl Operators {
     pub async fn new() -> Self {
         let guard = FakeGuard::start(1).await;
-        // This activates the rules for shared keys.
         guard.add_shared_key("other", &[1; 48], &["alpha"]);
         Self { guard, backups: Vec::new(), restores: 0 }
     }
@@ -127,14 +127,16 @@ impl Operators {
         self.backups.push(state);
     }
 
-    /// Replaces the lost guard nodes by a restored backup. Returns true for the first restore.
-    pub fn restore(&mut self, choice: u64) -> bool {
+    /// Replaces the lost guard nodes by a restored backup. `truth` says how far each key has signed.
+    pub fn restore(&mut self, choice: u64, truth: &[(KeyId, Reached)]) {
         self.restores += 1;
         let count = self.backups.len() as u64;
         let backup = &self.backups[(choice % count) as usize];
-        let restored = backup.restored_as(ClusterId([100 + self.restores; 16]), &reason());
+        let statement = |reached| Statement { claim: claim(reached), scope: Scope::Key, is_confirmed: true };
+        let statements = truth.iter().map(|(key, reached)| (*key, statement(reached))).collect();
+        let sources = Sources { statements, ..Sources::default() };
+        let restored = backup.restored(ClusterId([100 + self.restores; 16]), &reason(), sources);
         self.guard.shared.inner().state = restored;
-        self.restores == 1
     }
 
     /// States what a key signed, because the cluster knows too little. If the cluster does not have the key, it is

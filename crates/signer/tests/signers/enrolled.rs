@@ -2,6 +2,7 @@
 //! approved it.
 
 use crate::rig::{CHAIN, FLOOR, Node, Rig, key_file, prevote, write_key_file};
+use crate::states::add_to_new_cluster;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{CLUSTER, new_state};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
@@ -66,9 +67,9 @@ async fn a_renamed_section_keeps_its_watermark() {
     assert!(error.contains("val.watermark") && error.contains("move the file away"), "{error}");
 }
 
-/// Bug: one key that the restored cluster did not know stopped all others. A key of which it knew less was accepted.
+/// Bug: one key that the new cluster did not know stopped all others. A key of which it knew less was accepted.
 #[tokio::test]
-async fn after_a_restore_each_key_is_enrolled_or_refused_by_itself() {
+async fn in_a_new_cluster_each_key_is_enrolled_or_refused_by_itself() {
     let rig = Rig::new().await;
     let (node, mut config) = (Node::bind().await, rig.config("alpha", "unix:///nonexistent/node.sock"));
     let mut add = |name: &str, seed: u8| {
@@ -93,7 +94,7 @@ async fn after_a_restore_each_key_is_enrolled_or_refused_by_itself() {
     signer.shutdown().await;
 
     let (cluster, reason) = (ClusterId([8; 16]), Reason::parse("disks lost").unwrap());
-    rig.guard.shared.inner().state = backup.restored_as(cluster, &reason);
+    add_to_new_cluster(&rig.guard, &backup, cluster);
     let repinned = repin(&config).await.unwrap();
     assert_eq!(repinned.enrolled.iter().map(|key| key.key.as_str()).collect::<Vec<_>>(), ["idle"]);
     let [less, unknown] = &repinned.refused[..] else { panic!("{repinned:?}") };
@@ -111,7 +112,7 @@ async fn after_a_restore_each_key_is_enrolled_or_refused_by_itself() {
 
     let signed = Some(ClaimedMessage { position: SIGNED, content: None, block: None, pending: None });
     let claim = Claim::Cometbft(CometbftClaim { floor_height: 6, signed });
-    let action = Action::Import { expected_version: 2, claim, jump_confirmed: false, reason };
+    let action = Action::Import { expected_version: 1, claim, jump_confirmed: false, reason };
     let verdict = rig.guard.shared.apply(&Command { cluster, key: rig.key_id, action });
     assert!(!verdict.is_denied(), "{verdict:?}");
     let repinned = repin(&config).await.unwrap();

@@ -2,7 +2,9 @@
 //! and an operator who gives the key away.
 
 use super::*;
+use crate::states::add_to_new_cluster;
 use interlock_core::ClusterId;
+use interlock_core::book::Sources;
 
 /// A client with a wrong clock asks while no guard node leads. A message without an approval must not stop a key that
 /// never signed.
@@ -52,7 +54,7 @@ async fn a_client_that_hangs_up_leaves_nothing_in_the_way_of_its_next_request() 
 /// The restored cluster was told too little of one key, and does not know another key. It would approve a second vote
 /// of the first key for any other signer. So neither key is used until the cluster knows what was signed.
 #[tokio::test]
-async fn a_signer_that_trusts_a_restored_cluster_keeps_what_it_signed() {
+async fn a_signer_that_trusts_a_new_cluster_keeps_what_it_signed() {
     let world = World::new().await;
     let config = world.config("alpha");
     enroll_ethereum(&config, false).await.unwrap();
@@ -65,7 +67,7 @@ async fn a_signer_that_trusts_a_restored_cluster_keeps_what_it_signed() {
     assert_eq!(sign(&signer, world.key(0), &attestation(400_000, 1)).await.0, 200);
     drop(signer);
     let (cluster, reason) = (ClusterId([8; 16]), Reason::parse("disks lost").unwrap());
-    world.guard.shared.inner().state = backup.restored_as(cluster, &reason);
+    add_to_new_cluster(&world.guard, &backup, cluster);
 
     let enrolled = enroll_ethereum(&config, true).await.unwrap();
     assert_eq!((enrolled.cluster, enrolled.already, enrolled.refused.len()), (cluster, KEYS - 1, 2));
@@ -85,16 +87,8 @@ async fn a_signer_that_trusts_a_restored_cluster_keeps_what_it_signed() {
 
     let epochs = Some(ClaimedEpochs { source_epoch: 399_999, target_epoch: 400_000 });
     let claim = Claim::Ethereum(EthereumClaim { slot: None, epochs });
-    let import = Action::Import { expected_version: 2, claim, jump_confirmed: true, reason: reason.clone() };
-    let lift = Action::LiftQuarantine {
-        expected_version: 3,
-        attestation: reason,
-        never_in_old_cluster: false,
-        lost_signers: Vec::new(),
-    };
-    for action in [import, lift] {
-        changed(&world.guard, &Command { cluster, key: world.key_id(0), action });
-    }
+    let action = Action::Import { expected_version: 1, claim, jump_confirmed: true, reason };
+    changed(&world.guard, &Command { cluster, key: world.key_id(0), action });
     assert_eq!(enroll_ethereum(&config, true).await.unwrap().refused.len(), 1);
     let signer = world.start("alpha").await;
     let (status, refusal) = sign(&signer, world.key(0), &attestation(400_000, 2)).await;
@@ -176,15 +170,14 @@ async fn a_quarantined_key_is_given_away_only_if_it_is_frozen_too() {
     let (cluster, reason) = (ClusterId([8; 16]), Reason::parse("disks lost").unwrap());
     {
         let mut inner = world.guard.shared.inner();
-        inner.state = inner.state.restored_as(cluster, &reason);
+        inner.state = inner.state.restored(cluster, &reason, Sources::default());
     }
     enroll_ethereum(&config, true).await.unwrap();
     let signer = world.start("alpha").await;
     let delete = json!({"pubkeys": [world.key(0)]}).to_string();
     let (_, refused) = ask(signer.address(), "DELETE /eth/v1/keystores", &delete).await;
     assert!(refused.contains("the key is quarantined: run `interlock key freeze eth-0"), "{refused}");
-    let action = Action::Freeze { expected_version: 2, reason };
-    changed(&world.guard, &Command { cluster, key: world.key_id(0), action });
+    world.guard.freeze(world.key_id(0));
     let (_, deleted) = ask(signer.address(), "DELETE /eth/v1/keystores", &delete).await;
     assert!(deleted.contains("not_active"), "{deleted}");
 }

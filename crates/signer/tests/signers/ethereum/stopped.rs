@@ -5,7 +5,7 @@ use super::reloads::assert_missing;
 use super::support::*;
 use super::*;
 use crate::states::{lift_quarantine, one_in_each_state};
-use interlock_signer::NotGuarded;
+use interlock_core::Watermark;
 
 /// Asks for a message that needs no guard node, so the answer shows what the signer knows. Returns the status.
 async fn reveal(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
@@ -177,16 +177,20 @@ async fn in_each_state_an_absent_key_is_missed_only_once_it_is_active() {
 }
 
 #[tokio::test]
-async fn in_each_state_but_retired_a_key_is_refused_by_a_repin_to_a_cluster_that_knows_less() {
+async fn in_each_state_but_retired_a_repin_tells_the_cluster_what_a_key_has_signed() {
     let world = World::new().await;
     let backup = world.backup();
     (0..5).for_each(|number| world.raise(number, attested(EPOCH)));
     let config = world.enrolled().await;
     world.go_back(backup);
     one_in_each_state(&world.guard, OTHER_CLUSTER, std::array::from_fn(id));
-    let refused = enroll_ethereum(&config, true).await.unwrap().refused;
-    assert!(refused.iter().all(|key| matches!(key.reason, NotGuarded::KnowsLess { .. })), "{refused:?}");
-    let refused: BTreeSet<_> = refused.iter().map(|key| KeyId::of(&mainnet(), &key.public_key)).collect();
-    assert_eq!(refused, (0..4).map(id).collect());
+    assert_eq!(enroll_ethereum(&config, true).await.unwrap().refused, []);
+    for number in 0..4 {
+        let state = &world.guard.shared.inner().state;
+        let Watermark::Ethereum(known) = &state.key(id(number)).unwrap().watermark else {
+            panic!("{number}")
+        };
+        assert_eq!(known.claim(), attested(EPOCH), "key {number}");
+    }
     (0..5).for_each(|number| assert_eq!(mark(&config, number), Some(attested(EPOCH))));
 }

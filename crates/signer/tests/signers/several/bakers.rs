@@ -93,7 +93,7 @@ async fn a_baker_signs_each_kind_at_its_own_level_and_a_new_watermark_excludes_t
     assert_eq!(floors, [4, 4, 8]);
 
     world.disk = used;
-    world.restore(&backup);
+    crate::states::add_to_new_cluster(&world.rig.guard, &backup, super::RESTORED);
     let refused = world.repin().await.unwrap().refused;
     let [EnrollError::KnowsLess { command, .. }] = &refused[..] else { panic!("{refused:?}") };
     assert!(command.ends_with("--at-level 8"), "{command}");

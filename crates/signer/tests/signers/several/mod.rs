@@ -12,6 +12,7 @@ mod two_networks;
 use crate::rig::{CHAIN, FLOOR, Node, Rig, write_key_file};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Inner;
+use interlock_core::book::Sources;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Action, Claim, ClusterId, Command, KeyId, Reason, State};
 use interlock_disk::sim::{Fault, FaultKind};
@@ -127,7 +128,7 @@ impl World {
     }
 
     fn restore(&self, backup: &State) {
-        self.rig.guard.shared.inner().state = backup.restored_as(RESTORED, &reason());
+        self.rig.guard.shared.inner().state = backup.restored(RESTORED, &reason(), Sources::default());
     }
 
     /// Applies the command of an operator. `action` gets the version of the key.

@@ -2,15 +2,11 @@
 
 use super::{RESTORED, World, names, reason};
 use crate::rig::prevote;
-use interlock_core::book::Sources;
-use interlock_core::{Action, Command, State, StateName};
+use crate::states::add_to_new_cluster;
+use interlock_core::{Action, Command, StateName};
 use interlock_signer::{EnrollError, Signer, StartError};
 
 impl World {
-    fn restore_with_reports(&self, backup: &State) {
-        self.rig.guard.shared.inner().state = backup.restored(RESTORED, &reason(), Sources::default());
-    }
-
     /// A lift that lacks reports is stored. The last report then ends the quarantine.
     fn lift(&self, name: &str) -> StateName {
         let (key, attestation) = (self.id(name), reason());
@@ -30,7 +26,7 @@ impl World {
         self.backup().key(key).unwrap().state.name()
     }
 
-    fn reach_height(&self, name: &str) -> u64 {
+    pub(super) fn reach_height(&self, name: &str) -> u64 {
         let key = self.id(name);
         self.backup().key(key).unwrap().reach_height()
     }
@@ -47,7 +43,7 @@ async fn the_newest_vote_can_be_signed_again_and_no_other_one() {
     node.vote(prevote(7, 1)).await.unwrap();
     signer.shutdown().await;
 
-    world.restore_with_reports(&backup);
+    world.restore(&backup);
     assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val"]);
     assert_eq!(world.lift("val"), StateName::Quarantined);
     let action = Action::Report {
@@ -79,7 +75,7 @@ async fn shares_and_keys_without_a_section_are_reported_too() {
     world.raise_floor("hub", 40);
     world.enroll().await;
 
-    world.restore_with_reports(&backup);
+    world.restore(&backup);
     assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val", "two", "hub"]);
     assert_eq!((world.reach_height("three"), world.reach_height("hub")), (35, 40));
     let share =
@@ -95,11 +91,11 @@ async fn a_far_report_stops_its_key_which_is_pinned_only_if_the_cluster_has_stor
     world.raise_floor("two", 9_000);
     world.raise_floor("two", 18_000);
     world.enroll().await;
-    world.rig.guard.shared.inner().state = backup.restored_as(RESTORED, &reason());
+    add_to_new_cluster(&world.rig.guard, &backup, RESTORED);
     let refused = world.repin().await.unwrap().refused;
     assert!(matches!(&refused[..], [EnrollError::KnowsLess { .. }]), "{refused:?}");
 
-    world.restore_with_reports(&backup);
+    world.restore(&backup);
     assert!(world.repin().await.unwrap().refused.is_empty());
     assert_eq!(world.cluster_of("two"), RESTORED);
     assert_eq!(world.lift("two"), StateName::Quarantined);
@@ -109,7 +105,7 @@ async fn a_far_report_stops_its_key_which_is_pinned_only_if_the_cluster_has_stor
 async fn a_first_enrollment_reports_that_the_signer_has_nothing() {
     let mut world = World::of_three().await;
     world.config.keys.pop();
-    world.restore_with_reports(&world.backup());
+    world.restore(&world.backup());
     world.raise_floor("two", 50);
     world.raise_floor("three", 50);
     world.repin().await.unwrap_err();
@@ -131,7 +127,8 @@ async fn a_key_that_stays_in_the_replaced_cluster_fails_alone() {
 
         world.restore(&backup);
         assert_eq!(interlock_signer::repin(&world.config).await.unwrap().refused.len(), 1);
-        assert_eq!(world.lift("val"), StateName::Active);
+        world.raise_floor("val", 5);
+        crate::states::lift_quarantine(&world.rig.guard, world.id("val"));
         let (signer, failures) = Signer::start_whole_keys(&world.config, None).await.unwrap();
         assert!(matches!(&failures[..], [(key, StartError::TwoClusters { .. })] if key.as_str() == "late"));
 

@@ -2,7 +2,7 @@
 
 use super::{RESTORED, World, names, reason};
 use crate::rig::CHAIN;
-use crate::states::one_in_each_state;
+use crate::states::{add_to_new_cluster, one_in_each_state};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{CLUSTER, new_state};
 use interlock_core::{Action, ClusterId};
@@ -83,7 +83,7 @@ async fn a_cluster_that_knows_less_is_pinned_only_for_a_retired_key() {
     world.raise_floor("two", 25);
     world.raise_floor("three", 35);
     world.enroll().await;
-    world.restore(&backup);
+    add_to_new_cluster(&world.rig.guard, &backup, RESTORED);
     world.change("two", |expected_version| Action::Retire { expected_version, reason: reason() });
     let Repinned { enrolled, refused } = world.repin().await.unwrap();
     assert_eq!((names(&enrolled), world.clusters()), (vec!["val", "two"], [RESTORED, RESTORED, CLUSTER]));
@@ -159,7 +159,7 @@ async fn a_cluster_without_a_leader_is_an_error_of_the_whole_command() {
 
 /// A key in any other state can sign again, and then other signers rely on what the cluster knows.
 #[tokio::test]
-async fn in_each_state_but_retired_a_key_is_pinned_only_once_the_cluster_knows_enough() {
+async fn in_each_state_but_retired_a_repin_tells_the_cluster_what_a_key_may_have_signed() {
     let mut world = World::of_three().await;
     world.add("four", 31);
     world.add("five", 32);
@@ -171,13 +171,7 @@ async fn in_each_state_but_retired_a_key_is_pinned_only_once_the_cluster_knows_e
     world.rig.guard.shared.inner().state = backup;
     one_in_each_state(&world.rig.guard, RESTORED, all.map(|name| world.id(name)));
     let Repinned { enrolled, refused } = world.repin().await.unwrap();
-    assert_eq!((names(&enrolled), refused.len()), (vec!["five"], 4));
-    assert!(refused.iter().all(|error| matches!(error, EnrollError::KnowsLess { .. })), "{refused:?}");
-    assert_eq!(all.map(|name| world.cluster_of(name)), [CLUSTER, CLUSTER, CLUSTER, CLUSTER, RESTORED]);
-
-    for name in &all[..4] {
-        world.raise_floor(name, 40);
-    }
-    assert_eq!(names(&world.repin().await.unwrap().enrolled), all[..4]);
+    assert_eq!((names(&enrolled), refused.len()), (all.to_vec(), 0));
+    assert_eq!(all.map(|name| world.reach_height(name)), [40, 40, 40, 40, 32]);
     assert_eq!(all.map(|name| world.durable(&format!("{name}.watermark")).0), [40; 5]);
 }
