@@ -5,7 +5,7 @@ use std::process::Command;
 use interlock_testkit::program::{self, Profile};
 
 use crate::guard::require;
-use crate::upgrade::{self, NEWEST_RELEASE};
+use crate::upgrade;
 use crate::{Outcome, go, workspace_root};
 
 #[derive(Debug, clap::Args)]
@@ -20,7 +20,7 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options) -> Outcome<()> {
     let interlock = program::build("interlock", Profile::Release)?;
-    let older = upgrade::older(NEWEST_RELEASE, Profile::Release)?;
+    let older = upgrade::older(Profile::Release)?;
     let chain = go::stakechain(None)?;
 
     let directory = workspace_root().join(format!("target/fleet/{}", std::process::id()));

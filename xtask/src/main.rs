@@ -116,8 +116,8 @@ enum Task {
     /// Power cuts on a strict disk in memory, on ext4 and on xfs, and kill -9 of guard nodes under load: nothing
     /// acknowledged may be lost
     PowerCut(power_cut::Options),
-    /// Replaces the processes of an older commit with those of this one, while a chain signs
-    Upgrade(upgrade::Options),
+    /// Replaces the processes of the last release with those of this commit, and back, while a chain signs
+    Upgrade,
     /// Real nodes, clients and signers on simulated hosts, networks and disks; a failing seed writes its trace
     Simulate(simulate::Options),
     /// Builds and tries what operators install: example configurations, systemd units, the Debian package, the images
@@ -173,7 +173,7 @@ fn main() -> ExitCode {
         Task::Misuse => misuse::run(),
         Task::NoStd { bare } => no_std::run(bare),
         Task::PowerCut(options) => power_cut::run(&options),
-        Task::Upgrade(options) => upgrade::run(&options),
+        Task::Upgrade => upgrade::run(),
         Task::Simulate(options) => simulate::run(&options),
         Task::Packages { arch: Some(_) } => packages::arm64(),
         Task::Packages { arch: None } => packages::run().and_then(whole),

@@ -1,8 +1,8 @@
-//! `cargo xtask upgrade`: replaces the processes of an older commit with current ones, one at a time, while a chain
-//! signs.
+//! `cargo xtask upgrade`: replaces the processes of the last release with current ones, one at a time, while a chain
+//! signs. Before the rule version is raised, it also goes back to that release once.
 //!
 //! It builds the older program in a separate work tree. The test itself is `chaos-tests/tests/processes/upgrade.rs`.
-//! From the newest release, each kind of key in `crates/cli/tests/table` is upgraded too.
+//! Each kind of key in `crates/cli/tests/table` is upgraded too.
 
 use crate::mutation::{any_passed, borrow_dependencies};
 use crate::{Outcome, cargo, workspace_root};
@@ -10,39 +10,23 @@ use interlock_testkit::program::Profile;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The commits that users have, oldest first.
-const RELEASES: [&str; 5] = ["44eeead", "8439b41", "3159e506", "ad582400", "58abdf82"];
-pub(crate) const NEWEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
+/// The commit of the last release. Only from it, a rolling upgrade is promised.
+pub(crate) const NEWEST_RELEASE: &str = "33866e9d";
+/// Names a ready `interlock` of that release, so that it need not be built. The tests read the same variable.
+const OLDER_PROGRAM: &str = "INTERLOCK_UPGRADE_FROM";
 
-#[derive(Debug, clap::Args)]
-pub(crate) struct Options {
-    /// The commits to upgrade from
-    #[arg(long, value_name = "COMMIT", value_delimiter = ',', default_values = RELEASES)]
-    from: Vec<String>,
+pub(crate) fn run() -> Outcome<()> {
+    let older = older(Profile::Dev)?;
+    // One after the other: beside the clusters of the table, a chain would miss heights for lack of processors.
+    run_tests(&older, "processes", "upgrade::")?;
+    run_tests(&older, "table", "all_cells::")
 }
 
-/// Tries each commit, also after a failure.
-pub(crate) fn run(options: &Options) -> Outcome<()> {
-    let mut failures = Vec::new();
-    for commit in &options.from {
-        eprintln!("upgrade from {commit}");
-        if let Err(error) = upgrade_from(commit) {
-            failures.push(format!("from {commit}: {error}"));
-        }
-    }
-    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n").into()) }
-}
-
-fn upgrade_from(commit: &str) -> Outcome<()> {
-    let older = older(commit, Profile::Dev)?;
+fn run_tests(older: &Path, program: &str, filter: &str) -> Outcome<()> {
     let mut command = cargo();
-    command.args(["test", "--workspace", "--test", "processes", "--test", "table"]);
-    command.args(["--", "upgrade::", "--nocapture", "--test-threads", "6"]);
-    // Earlier releases lack some kinds of keys.
-    if commit == NEWEST_RELEASE {
-        command.arg("all_cells::");
-    }
-    command.env("INTERLOCK_UPGRADE_FROM", older).current_dir(workspace_root()).stderr(Stdio::inherit());
+    command.args(["test", "--workspace", "--test", program]);
+    command.args(["--", filter, "--nocapture", "--test-threads", "6"]);
+    command.env(OLDER_PROGRAM, older).current_dir(workspace_root()).stderr(Stdio::inherit());
     let tests = command.output()?;
     let printed = String::from_utf8_lossy(&tests.stdout);
     print!("{printed}");
@@ -53,13 +37,17 @@ fn upgrade_from(commit: &str) -> Outcome<()> {
     }
 }
 
-/// The program of this commit. It is built once.
-pub(crate) fn older(from: &str, profile: Profile) -> Outcome<PathBuf> {
+/// The program of the last release. It is built once.
+pub(crate) fn older(profile: Profile) -> Outcome<PathBuf> {
+    if let Some(ready) = std::env::var_os(OLDER_PROGRAM) {
+        return Ok(std::path::absolute(ready)?);
+    }
+
     let root = workspace_root();
-    let commit = format!("{from}^{{commit}}");
+    let commit = format!("{NEWEST_RELEASE}^{{commit}}");
     let output = Command::new("git").args(["rev-parse", "--verify", &commit]).current_dir(&root).output()?;
     if !output.status.success() {
-        return Err(format!("this checkout has no commit {from}; fetch its whole history").into());
+        return Err(format!("this checkout has no commit {NEWEST_RELEASE}; fetch its whole history").into());
     }
     let base = root.join("target/upgrade");
     let program = base.join(String::from_utf8(output.stdout)?.trim()).with_extension(profile.directory());
@@ -75,7 +63,7 @@ pub(crate) fn older(from: &str, profile: Profile) -> Outcome<PathBuf> {
         if sources.exists() {
             run_in(&root, &mut place(&["remove", "--force"]))?;
         }
-        run_in(&root, place(&["add", "--force", "--detach"]).arg(from))?;
+        run_in(&root, place(&["add", "--force", "--detach"]).arg(NEWEST_RELEASE))?;
         let built = build(&root, &sources, &base.join("build"), profile);
         run_in(&root, &mut place(&["remove", "--force"]))?;
         // Later runs assume that a program with this name is complete.

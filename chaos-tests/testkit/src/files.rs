@@ -22,8 +22,8 @@ const CLIENT_PORT: u16 = 7401;
 /// CometBFT's address of a validator is the beginning of its key's digest.
 const ADDRESS_BYTES: usize = 20;
 
-/// Each harness runs this command before it adds a key. `node format` gives the oldest rule version, but a cluster of
-/// `interlock setup` has the newest. Unlike the setting of `setup`, the command also fits older programs, and waits.
+/// Ends an upgrade, and waits for a leader. A harness also runs it at its start, because `node format` of release 0.4.0
+/// gives the oldest rule version.
 pub const RAISE_RULES: [&str; 5] = ["cluster", "raise-rules", "--newest", "--wait", "60"];
 
 #[derive(Debug, thiserror::Error)]

@@ -58,7 +58,7 @@ fn walk(lab: Lab) {
     }
     set_up_alarms(machines, &receiver);
     super::git_takes_no_secret(machines);
-    // Earlier releases wrote no such files.
+    // Release 0.4.0 wrote no such files.
     run(machines, "you", "find . -name .gitignore -delete; interlock cluster members");
     super::git_takes_no_secret(machines);
     follow_patiently(machines, FAIL_OVER);

@@ -66,18 +66,14 @@ impl Drop for Bakery {
 
 impl Bakery {
     /// Starts guard nodes and two signers for all keys. The signing history of the tz1 key comes from the directory of
-    /// `octez-signer`. The keys are shared with the newest rules, and have leases otherwise.
-    fn start(has_newest_rules: bool) -> Self {
+    /// `octez-signer`. Keys that are not shared have leases.
+    fn start(is_shared: bool) -> Self {
         let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut cluster = Cluster::of_guard_nodes(interlock(), directory.path()).unwrap();
         for id in NODE_IDS {
             append(&directory.path().join(format!("guard-{id}/node.toml")), PATIENT_SETTINGS);
         }
-        if has_newest_rules {
-            cluster.start_nodes().unwrap();
-        } else {
-            cluster.start_nodes_with_oldest_rules().unwrap();
-        }
+        cluster.start_nodes().unwrap();
         let (old, secrets) = (directory.path().join("octez-signer"), directory.path().join("secret_keys"));
         write_old_signer(&old);
         let values: Vec<Value> = KEYS
@@ -94,7 +90,7 @@ impl Bakery {
             arguments.extend(["--chain-id", CHAIN.0, "--public-key", public_key, history[0]]);
             arguments.extend((name == "tz1").then_some(history[1]));
             arguments.extend(["--signer", SIGNERS[0], "--signer", SIGNERS[1]]);
-            arguments.extend(["--shared", if has_newest_rules { "on" } else { "off" }]);
+            arguments.extend(["--shared", if is_shared { "on" } else { "off" }]);
             cluster.operate(&arguments).unwrap();
             let _infallible = write!(
                 sections,

@@ -1,7 +1,7 @@
-//! Replaces the processes one at a time while the chain signs, as described in `docs/operating/upgrading.md`. Old and
-//! new ones work together meanwhile.
+//! Replaces the processes one at a time while the chain signs, as described in `docs/guide/upgrade.md`. Old and new
+//! ones work together meanwhile.
 //!
-//! `INTERLOCK_UPGRADE_FROM` is the path of the old program. `cargo xtask upgrade` builds it from an older commit.
+//! `INTERLOCK_UPGRADE_FROM` is the path of the old program. `cargo xtask upgrade` builds it from the last release.
 //! Without it, all processes are replaced with the same program, like a rolling restart.
 
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use interlock_checker::Floors;
 use interlock_core::book::RULES_NEWEST;
 use interlock_testkit::cluster::{KEY_NAME, NODE_IDS};
+use interlock_testkit::files::RAISE_RULES;
 use interlock_testkit::program::interlock;
 use interlock_toychain::Event;
 use serde_json::Value;
@@ -17,9 +18,6 @@ use tokio::sync::broadcast;
 use tokio::task::JoinHandle;
 
 use crate::world::{SIGNERS, World};
-
-/// More steps than there are rule versions.
-const RAISES_MAX: usize = 20;
 
 /// The observations of the validator nodes.
 #[derive(Debug, Default)]
@@ -36,27 +34,21 @@ struct Seen {
 /// A run in which the processes are replaced.
 struct Upgrade {
     world: World,
-    new: &'static Path,
-    /// `None` if the run started with the new program.
-    old: Option<PathBuf>,
     seen: JoinHandle<Seen>,
     /// Epoch of the lease, counting the failovers of this test.
     epoch: u64,
 }
 
 impl Upgrade {
-    /// Starts everything with the old program, and waits until heights pass.
-    fn begun() -> Self {
-        let old = older();
-        let new = interlock();
-        let mut world = World::created_by(old.as_deref().unwrap_or(new), SIGNERS.len());
-        world.cluster.start_nodes_with_oldest_rules().unwrap();
-        world.cluster.start_signers().unwrap();
-        let seen = world.runtime.spawn(watch(world.chain().events()));
+    /// Starts everything with this program, and waits until heights pass.
+    fn begun(program: &Path) -> Self {
+        let mut world = World::created_by(program, SIGNERS.len());
+        world.cluster.start_all().unwrap();
         world.begin();
         world.sign_on(3);
+        let seen = world.runtime.spawn(watch(world.chain().events()));
         let epoch = world.lease().1;
-        Self { world, new, old, seen, epoch }
+        Self { world, seen, epoch }
     }
 
     /// Waits until heights pass again, and checks that the state has not changed.
@@ -75,8 +67,8 @@ impl Upgrade {
         assert_eq!(self.world.lease().1, self.epoch, "the lease moved although its holder was healthy");
     }
 
-    fn node(&mut self, id: u64) {
-        self.world.cluster.upgrade_node(id, self.new).unwrap();
+    fn node(&mut self, id: u64, program: &Path) {
+        self.world.cluster.upgrade_node(id, program).unwrap();
         self.settle();
     }
 
@@ -88,10 +80,10 @@ impl Upgrade {
     }
 
     /// Replaces the standby, then moves the lease to it.
-    fn standby(&mut self) {
+    fn standby(&mut self, program: &Path) {
         let holder = self.world.lease().0;
         let standby = SIGNERS.into_iter().find(|name| *name != holder).unwrap();
-        self.world.cluster.upgrade_signer(standby, self.new).unwrap();
+        self.world.cluster.upgrade_signer(standby, program).unwrap();
         self.world.wait_until_healthy(standby);
         self.settle();
         self.world.cluster.operate(&["failover", KEY_NAME, "--reason", "upgrade"]).unwrap();
@@ -101,43 +93,48 @@ impl Upgrade {
         self.settle();
     }
 
-    /// Raises the rule version as far as every node supports it. Returns the version.
-    fn raise_rules(&mut self) -> u64 {
-        let mut rules = 0;
-        for _ in 0..RAISES_MAX {
-            match self.world.cluster.operate(&["cluster", "raise-rules", "--output", "json"]) {
-                Ok(printed) => {
-                    let view: Value = serde_json::from_str(&printed).unwrap();
-                    rules = view["rules"].as_u64().unwrap();
-                    if view["already"] == true {
-                        return rules;
-                    }
-                }
-                Err(error) => {
-                    assert!(error.to_string().contains("upgrade it first"), "{error}");
-                    return rules;
-                }
-            }
-            self.world.sign_on(2);
-        }
-        panic!("the rules have no last version");
+    /// Replaces both signers, and the program of the operator.
+    fn signers(&mut self, program: &Path) {
+        self.standby(program);
+        self.standby(program);
+        self.world.cluster.operate_with(program);
     }
 
-    /// If a node is started with the older program, it must say why it cannot run. With the new program, it must work
-    /// again.
-    fn refuse_older(&mut self, id: u64) {
-        let old = self.old.clone().expect("only an older program holds the rule version back");
-        self.world.cluster.upgrade_node(id, &old).unwrap();
+    /// The order of the guide: followers, then the leader.
+    fn nodes(&mut self, program: &Path) {
+        let leader = self.world.cluster.wait_for_leader(None).unwrap();
+        let followers: Vec<u64> = NODE_IDS.into_iter().filter(|id| *id != leader).collect();
+        self.node(followers[0], program);
+        // A replaced leader with the other followers, then the reverse.
+        self.lead(followers[0]);
+        self.lead(leader);
+        self.node(followers[1], program);
+        self.node(leader, program);
+    }
+
+    /// The rule version in force.
+    fn rules(&self) -> u64 {
+        let file = self.world.directory().join("rules.backup");
+        let save = ["backup", "save", "--output", "json", "--out", file.to_str().unwrap()];
+        let saved: Value = serde_json::from_str(&self.world.cluster.operate(&save).unwrap()).unwrap();
+        std::fs::remove_file(file).unwrap();
+        saved["rules"].as_u64().unwrap()
+    }
+
+    /// A node that is started with the old program must say why it cannot run. With the new one, it must work again.
+    fn refuse_old(&mut self, old: &Path, new: &Path) {
+        let leader = self.world.cluster.wait_for_leader(None).unwrap();
+        let id = NODE_IDS.into_iter().find(|id| *id != leader).unwrap();
+        self.world.cluster.upgrade_node(id, old).unwrap();
         let (code, log) = self.world.cluster.wait_for_end(id).unwrap();
         assert!(code.is_some_and(|code| code != 0), "{code:?}: {log}");
         // It meets either the rule version or a newer encoding first.
         assert!(log.contains("upgrade it") || log.contains("upgrade this node"), "{log}");
-        self.world.cluster.upgrade_node(id, self.new).unwrap();
-        self.settle();
+        self.node(id, new);
     }
 
     /// Every request was signed, or refused for a reason, and the checker finds no violation.
-    fn finish(mut self) {
+    fn finish(mut self) -> Seen {
         self.settle();
         self.world.stop_chain();
         let seen = self.world.runtime.block_on(self.seen).unwrap();
@@ -145,6 +142,7 @@ impl Upgrade {
         assert!(seen.unanswered.is_empty(), "{:?}", seen.unanswered);
         self.world.cluster.must_run().unwrap();
         self.world.judge_trails(Floors { signatures: 50, failovers: 2, refusals: 0 });
+        seen
     }
 }
 
@@ -169,83 +167,42 @@ async fn watch(mut events: broadcast::Receiver<Event>) -> Seen {
     }
 }
 
-/// The old program, if it is a different one.
-fn older() -> Option<PathBuf> {
-    std::env::var_os("INTERLOCK_UPGRADE_FROM").map(PathBuf::from)
-}
-
 #[test]
 fn processes_are_replaced_one_at_a_time_while_the_chain_signs() {
-    nodes_and_then_signers();
-    if older().is_some() {
-        signers_and_then_nodes();
+    match std::env::var_os("INTERLOCK_UPGRADE_FROM") {
+        Some(old) => upgrade_and_go_back(&PathBuf::from(old), interlock()),
+        None => restart_all(interlock()),
     }
 }
 
-#[test]
-fn status_says_if_the_leader_is_too_old_to_judge_keys() {
-    let mut run = Upgrade::begun();
-    // `cargo xtask upgrade` names each program after its commit.
-    let is_first_release = run.old.as_ref().is_some_and(|old| old.to_string_lossy().contains("/44eeead"));
-
-    run.world.wait("the right status", |world| {
-        let mut status = std::process::Command::new(interlock());
-        status.args(["status", "--output", "json", "--config"]).arg(world.directory().join("operator.toml"));
-        let printed = String::from_utf8(status.output().unwrap().stdout).unwrap();
-
-        let is_right = printed.contains("problems") && printed.contains("older_release") == is_first_release;
-        if is_right { Ok(()) } else { Err(printed) }
-    });
+/// Other tests share the processors with this one, so it does not count missed heights.
+fn restart_all(program: &Path) {
+    let mut run = Upgrade::begun(program);
+    run.nodes(program);
+    run.signers(program);
+    run.finish();
 }
 
-#[test]
-fn no_release_takes_a_limited_certificate_for_a_full_one() {
-    let mut world = World::created_by(older().as_deref().unwrap_or(interlock()), SIGNERS.len());
-    world.cluster.start_nodes_with_oldest_rules().unwrap();
-    let run = |line: &str| {
-        let mut command = std::process::Command::new(interlock());
-        let ended = command.args(line.split(' ')).current_dir(world.directory()).output().unwrap();
-        (ended.status.success(), String::from_utf8(ended.stderr).unwrap())
-    };
-    assert!(run("pki renew --dir pki --role operator --name tester --key other-*").0);
+fn upgrade_and_go_back(old: &Path, new: &Path) {
+    let mut run = Upgrade::begun(old);
+    let old_rules = run.rules();
+    run.nodes(new);
+    run.signers(new);
+    assert_eq!(run.rules(), old_rules, "only an operator ends the way back");
 
-    for line in [&format!("key show {KEY_NAME}"), "cluster raise-rules", "backup save --out team.backup"] {
-        let (is_done, error) = run(&format!("{line} --config operator.toml"));
-        assert!(!is_done && error.contains("IL-0044") && error.contains("limited to"), "{line}: {error}");
-    }
-}
+    // Old nodes serve new signers meanwhile.
+    run.nodes(old);
+    run.signers(old);
 
-/// The order of the documentation: followers, the leader, the standby, and after a failover the other signer.
-fn nodes_and_then_signers() {
-    let mut run = Upgrade::begun();
-    let leader = run.world.cluster.wait_for_leader(None).unwrap();
-    let followers: Vec<u64> = NODE_IDS.into_iter().filter(|id| *id != leader).collect();
-    run.node(followers[0]);
-    // A new leader with old followers, then the reverse.
-    run.lead(followers[0]);
-    let rules = run.raise_rules();
-    run.lead(leader);
-    run.node(followers[1]);
-    run.node(leader);
-    run.standby();
-    run.standby();
-    run.world.cluster.operate_with(run.new);
-    let raised = run.raise_rules();
-    assert_eq!(raised, u64::from(RULES_NEWEST));
+    run.nodes(new);
+    run.signers(new);
+    run.world.cluster.operate(&RAISE_RULES).unwrap();
+    run.settle();
+    assert_eq!(run.rules(), u64::from(RULES_NEWEST));
     // A release need not have a new rule version.
-    if raised > rules {
-        run.refuse_older(leader);
+    if u64::from(RULES_NEWEST) > old_rules {
+        run.refuse_old(old, new);
     }
-    run.finish();
-}
 
-/// New signers with old nodes.
-fn signers_and_then_nodes() {
-    let mut run = Upgrade::begun();
-    run.standby();
-    run.standby();
-    run.world.cluster.operate_with(run.new);
-    NODE_IDS.into_iter().for_each(|id| run.node(id));
-    run.raise_rules();
-    run.finish();
+    assert_eq!(run.finish().missed, 0, "heights were missed");
 }

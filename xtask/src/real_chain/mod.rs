@@ -35,7 +35,7 @@ pub(crate) struct Options {
     #[arg(long, group = "nodes")]
     sdk: bool,
     /// Split the key over three machines
-    #[arg(long, conflicts_with_all = ["from_horcrux", "upgrade_from", "slow"])]
+    #[arg(long, conflicts_with_all = ["from_horcrux", "upgrade", "slow"])]
     split: bool,
     /// Only these steps of the command
     #[arg(long, value_name = "STEPS", group = "story")]
@@ -46,9 +46,9 @@ pub(crate) struct Options {
     /// Instead of the command: the key moves from a cluster of Horcrux to Interlock, and back
     #[arg(long, requires = "cometbft", group = "story")]
     from_horcrux: bool,
-    /// Instead of the command: start with the program of this commit, and do one step of an upgrade before each fault
-    #[arg(long, value_name = "COMMIT", group = "story")]
-    upgrade_from: Option<String>,
+    /// Instead of the command: start with the last release; upgrade and go back, then upgrade with faults
+    #[arg(long, group = "story")]
+    upgrade: bool,
     /// Instead of the command: the holder's votes miss the commits, then its disk is slow. Needs strace and root
     #[arg(long, group = "story", conflicts_with = "nodes")]
     slow: bool,
@@ -79,8 +79,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         horcrux::story(&progress, &plan.interlock, &plan.program, &plan.directory)
     } else if options.slow {
         slow::story(&progress, &plan)
-    } else if let Some(commit) = &options.upgrade_from {
-        upgrade::story(&progress, &plan, commit)
+    } else if options.upgrade {
+        upgrade::story(&progress, &plan)
     } else {
         run_command(&plan, options.only.as_deref().or(options.is_short.then_some(SHORT)))
     };

@@ -1,10 +1,10 @@
-//! `--upgrade-from`: one fault after each step of a rolling upgrade. Old and new guard nodes elect, and old and new
-//! signers take over.
+//! `--upgrade`: a rolling upgrade from the last release and the way back, in which the key misses no block. Then the
+//! upgrade again, with one fault after each step. Old and new guard nodes elect, and old and new signers take over.
 
 use std::path::Path;
 
 use interlock_chaos::chain::{self, Plan, Step, World};
-use interlock_testkit::cluster::NODE_IDS;
+use interlock_testkit::cluster::{KEY_NAME, NODE_IDS};
 use interlock_testkit::files::RAISE_RULES;
 use interlock_testkit::program::Profile;
 
@@ -16,9 +16,20 @@ const FAULTS: [&str; 6] =
 /// After a restart, the cluster needs some heights to notice it.
 const QUIET_BLOCKS: u64 = 4;
 
-pub(super) fn story(progress: &Progress, plan: &Plan, commit: &str) -> Outcome<()> {
-    let older = Plan { interlock: crate::upgrade::older(commit, Profile::Dev)?, ..plan.clone() };
+pub(super) fn story(progress: &Progress, plan: &Plan) -> Outcome<()> {
+    let older = Plan { interlock: crate::upgrade::older(Profile::Dev)?, ..plan.clone() };
     let mut world = super::start(progress, &older, chain::create_homes(&older)?)?;
+
+    let first = world.wait_until_healthy()?.height;
+    replace_all(&mut world, &plan.interlock)?;
+    progress.say("all processes are upgraded");
+    replace_all(&mut world, &older.interlock)?;
+    progress.say("all processes run the last release again");
+    let last = world.wait_for_blocks(QUIET_BLOCKS)?;
+    let missed = world.missed(first..last)?;
+    if !missed.is_empty() {
+        return Err(format!("the upgrade and the way back missed the heights {missed:?}").into());
+    }
 
     for (number, fault) in FAULTS.into_iter().enumerate() {
         progress.say(&upgrade(&mut world, number, &plan.interlock)?);
@@ -28,6 +39,23 @@ pub(super) fn story(progress: &Progress, plan: &Plan, commit: &str) -> Outcome<(
         progress.require(&step.run(&mut world, &healthy))?;
     }
     progress.require(&chain::judge(&world))
+}
+
+/// Gives each process this program, as the guide does: a signer only while it is a standby.
+fn replace_all(world: &mut World, program: &Path) -> Outcome<()> {
+    for id in NODE_IDS {
+        world.cluster.upgrade_node(id, program)?;
+        world.wait_for_blocks(QUIET_BLOCKS)?;
+        world.wait_until_healthy()?;
+    }
+    for _ in 0..world.cluster.signer_names().len() {
+        let standby = world.wait_until_healthy()?.candidate;
+        world.cluster.upgrade_signer(&standby, program)?;
+        world.wait_for_blocks(QUIET_BLOCKS)?;
+        world.wait_until_healthy()?;
+        world.cluster.operate(&["failover", KEY_NAME, "--reason", "upgrade"])?;
+    }
+    Ok(())
 }
 
 /// Does one step of the upgrade, counted from zero, and says which: guard nodes, signers, rule version.

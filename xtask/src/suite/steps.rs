@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::job::Job;
 use super::test_list::TestList;
 use super::tiers::Tier;
-use crate::upgrade::NEWEST_RELEASE;
 use crate::{cargo, workspace_root};
 
 /// Longest time of a step that names no other. It only ends a step that hangs.
@@ -80,8 +79,8 @@ fn full() -> Vec<Step> {
         step("packages", task("packages")).within_minutes(80),
         step("helm", task("helm")),
         step("watching", task("watch-test")),
-        step("upgrade", task("upgrade")).within_minutes(120),
-        step("chain-upgrade", task(&format!("real-chain --upgrade-from {NEWEST_RELEASE}"))).needing(GO),
+        step("upgrade", task("upgrade")).within_minutes(60),
+        step("chain-upgrade", task("real-chain --upgrade")).needing(GO),
         step("chain-0.38", task("real-chain")).needing(GO),
         step("chain-sdk", task("real-chain --sdk")).needing(GO),
         chain("chain-0.37", "0.37.18 --short"),

@@ -9,7 +9,7 @@ use interlock_testkit::json;
 use interlock_testkit::process::RunError;
 use serde_json::Value;
 
-use super::sdk::{self, Block};
+use super::sdk::Block;
 use crate::error::ChaosError;
 use crate::outcome::{Promise, Violation};
 use crate::world::World;
@@ -52,19 +52,18 @@ pub(super) fn judge_keys(world: &World, blocks: &[Block], healed_ms: u64) -> Vec
     violations
 }
 
-/// Names each difference between the report of a node and the commits of a chain, from this time on.
-pub(super) fn wrong_reports(world: &World, blocks: &[Block], since_ms: u64) -> Vec<String> {
+/// Names each difference between the report of a node and the commits of a chain.
+pub(super) fn wrong_reports(world: &World, blocks: &[Block]) -> Vec<String> {
     let mut chains = Vec::new();
     for (key, chain) in world.keys.iter().zip(&world.chains) {
         let (missed, last) = chain.rpc.missed();
         // Before its first vote, a key may not have been added.
         let first_vote = (1..last).find(|height| !missed.contains(height)).unwrap_or(last);
-        let first = first_vote.max(world.height_at_ms(key, since_ms));
-        chains.push(Commits { key: &key.name, heights: first..=last, missed });
+        chains.push(Commits { key: &key.name, heights: first_vote..=last, missed });
     }
     chains.extend(blocks.last().map(|last| Commits {
         key: SDK_KEY,
-        heights: sdk::height_at(blocks, since_ms)..=last.height,
+        heights: blocks[0].height..=last.height,
         missed: blocks.iter().filter(|block| !block.has_our_vote).map(|block| block.height).collect(),
     }));
     std::thread::sleep(REPORTED_AFTER);

@@ -163,9 +163,7 @@ fn observe(
     let sdk_blocks = sdk_blocks?;
     let mut of_fleet = Vec::new();
     if scenario.load.fleet {
-        // The event trail begins at the end of an upgrade.
-        let since_ms = scenario.upgrade_from.as_ref().and_then(|_| faults.first()?.to_ms).unwrap_or_default();
-        let mut broken = fleet::wrong_reports(world, &sdk_blocks, since_ms);
+        let mut broken = fleet::wrong_reports(world, &sdk_blocks);
         broken.extend(growth::growth(&samples, options.duration, say));
         of_fleet = fleet::judge_keys(world, &sdk_blocks, world.ms_of(healed));
         of_fleet.extend(broken.into_iter().map(|text| Violation {

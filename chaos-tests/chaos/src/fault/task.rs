@@ -43,7 +43,7 @@ fn maintain(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
 }
 
 fn upgrade(world: &World) -> Result<(), ChaosError> {
-    world.install_newest()?;
+    world.files.install_newest()?;
     let mut nodes: Vec<usize> = (0..world.founders).collect();
     let leader = world.leader()?;
     nodes.sort_by_key(|node| Some(*node) == leader);
@@ -64,8 +64,7 @@ fn upgrade(world: &World) -> Result<(), ChaosError> {
         wave.into_iter().try_for_each(|signer| restart(world, signer))?;
         await_health(world);
     }
-    world.insist("newer rules", &["cluster", "raise-rules", "--newest"])?;
-    world.name_primaries()
+    world.insist("newer rules", &["cluster", "raise-rules", "--newest"]).map(drop)
 }
 
 /// Groups that can restart without a wait in between. A pair is never on one site.

@@ -151,7 +151,7 @@ impl Scenario {
     }
 
     /// Whether signers and agents have the spares in their configuration. In a fleet, they learn of new members from
-    /// the guard cluster: an older release would ask each spare that does not run, and that can cost a block.
+    /// the guard cluster.
     pub(crate) fn lists_spares(&self) -> bool {
         !self.load.fleet || self.is_restored()
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
@@ -68,7 +67,6 @@ pub(crate) struct Files {
     pub(super) webhooks: BTreeMap<u64, String>,
     /// The program under test. Before an upgrade, `program` is a link to another one.
     newest: PathBuf,
-    is_older: AtomicBool,
 }
 
 impl Deref for Files {
@@ -115,18 +113,12 @@ impl Files {
             settings,
             webhooks: BTreeMap::new(),
             newest: program.to_owned(),
-            is_older: scenario.upgrade_from.is_some().into(),
         })
     }
 
     /// From now on, commands and new processes use the program under test.
-    pub(super) fn install_newest(&self) -> Result<(), ChaosError> {
-        self.is_older.store(false, Ordering::Release);
+    pub(crate) fn install_newest(&self) -> Result<(), ChaosError> {
         install(&self.newest, &self.home).map(drop)
-    }
-
-    pub(super) fn is_older(&self) -> bool {
-        self.is_older.load(Ordering::Acquire)
     }
 
     /// The line for a configuration on this host, if any.
@@ -171,9 +163,7 @@ impl Files {
         data: &Path,
         founders: &[Member],
     ) -> Result<PathBuf, FilesError> {
-        // An older release refuses these sections.
-        let webhooks = self.webhooks.get(&member.id).filter(|_| !self.is_older());
-        let webhooks = webhooks.map_or("", String::as_str);
+        let webhooks = self.webhooks.get(&member.id).map_or("", String::as_str);
         let region = self.region(&format!("guard-{}", member.id));
         self.write_node(&member, data, founders, &format!("{region}{}{webhooks}", self.settings))
     }

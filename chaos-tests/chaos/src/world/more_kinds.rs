@@ -100,8 +100,7 @@ fn alive_file(agent: &str) -> String {
 impl World {
     pub(super) fn agent_config(&self, index: usize, state: &Path) -> Result<PathBuf, ChaosError> {
         let ((name, host), key) = (agent_place(index), identity_key(index / 2));
-        // An older release refuses this setting.
-        let region = if self.files.is_older() { String::new() } else { self.files.region(&host) };
+        let region = self.files.region(&host);
         let tls = tls_section(&self.files.home, &format!("signer-{name}"));
         let guards = guard_sections(self.files.listed_guards());
         let (cluster_id, alive_file) = (&self.first_cluster_id, self.files.home.join(alive_file(&name)));

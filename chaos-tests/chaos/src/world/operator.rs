@@ -113,7 +113,7 @@ impl World {
     }
 
     /// For all keys of pairs that are there from the start.
-    pub(crate) fn name_primaries(&self) -> Result<(), ChaosError> {
+    pub(super) fn name_primaries(&self) -> Result<(), ChaosError> {
         for key in self.keys.iter().filter(|key| !key.is_late) {
             self.name_primary(&key.name, key.signer_names()[0])?;
         }
@@ -123,26 +123,11 @@ impl World {
         Ok(())
     }
 
-    /// An older release has no primaries.
     fn name_primary(&self, key: &str, signer: &str) -> Result<(), ChaosError> {
-        if !self.has_pairs() || self.files.is_older() {
+        if !self.has_pairs() {
             return Ok(());
         }
         self.insist("a primary", &["key", "signers", key, "--primary", signer, "--reason", "chaos"]).map(drop)
-    }
-
-    /// Installs the program under test and its configuration. Each process gets them at its next start.
-    pub(crate) fn install_newest(&self) -> Result<(), ChaosError> {
-        self.files.install_newest()?;
-        let members = self.files.members();
-        for (index, node) in self.nodes.iter().enumerate() {
-            let founders = if index < self.founders { &members[..self.founders] } else { &[] };
-            self.files.node_config(members[index], &node.disk_root.join("data"), founders)?;
-        }
-        self.agents
-            .iter()
-            .enumerate()
-            .try_for_each(|(index, agent)| self.agent_config(index, &agent.disk_root).map(drop))
     }
 
     pub(crate) fn members(&self) -> Result<Vec<MemberSeen>, ChaosError> {

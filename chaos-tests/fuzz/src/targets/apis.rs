@@ -31,8 +31,6 @@ pub(super) const BAKER: Target =
 /// The signer waits for more bytes after an incomplete request.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(200);
 const PROGRAM_KEY: [u8; 32] = [7; 32];
-/// The first rule version with generic keys.
-const GENERIC_RULES: u32 = 5;
 
 struct RunningSigner {
     signer: Signer,
@@ -80,12 +78,6 @@ async fn start() -> Result<RunningSigner, Box<dyn Error>> {
 
 fn add_keys(guard: &FakeGuard) -> Result<Vec<KeyId>, Box<dyn Error>> {
     let cluster = guard.cluster();
-    let rules = guard.shared.inner().state.rule_version();
-    for expected_rules in rules..GENERIC_RULES {
-        let action = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
-        guard.shared.apply(&Command { cluster, key: KeyId::of_cluster(cluster), action });
-    }
-
     let generic = ChainIdentity::Generic("chain-1".parse()?);
     let tezos = ChainIdentity::Tezos(format_chain_id(tezos::CHAIN).parse()?);
     let mut keys = Vec::new();

@@ -188,16 +188,11 @@ impl Cluster {
 
     /// Starts the founding members, and waits until they have a leader and the newest rule version.
     pub fn start_nodes(&mut self) -> Result<(), ClusterError> {
-        self.start_nodes_with_oldest_rules()?;
-        self.operate(&RAISE_RULES).map(drop)
-    }
-
-    /// Only for a test about rule versions.
-    pub fn start_nodes_with_oldest_rules(&mut self) -> Result<(), ClusterError> {
         for id in NODE_IDS {
             self.start_node(id)?;
         }
-        self.wait_for_leader(None).map(drop)
+        self.wait_for_leader(None)?;
+        self.operate(&RAISE_RULES).map(drop)
     }
 
     /// Adds the key if there is one, then enrolls and starts all signers.
