@@ -13,7 +13,7 @@ x-node: &node
   user: root
   cap_add: [NET_ADMIN]
   # A node is formatted when its volume is new, and only then. If the volume is lost later, "formatted" is lost with it: replace the
-  # node under a new id, as docs/operating/replacing-a-node.md says, and do not bring it up again under the old one.
+  # node under a new id, as docs/operating/replace-a-machine.md says, and do not bring it up again under the old one.
   entrypoint: ["/bin/sh", "/run-node.sh"]
 
 x-signer: &signer

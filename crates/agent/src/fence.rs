@@ -81,15 +81,11 @@ pub(crate) fn remove_record() {
 
 /// systemd removes this directory when the service of the agent ends.
 pub(crate) fn runtime_directory() -> Option<PathBuf> {
-    first_directory("RUNTIME_DIRECTORY")
+    std::env::split_paths(&std::env::var_os("RUNTIME_DIRECTORY")?).next()
 }
 
-/// Each run of a service has its own record, so an old one has no effect. Older services have only a state directory.
+/// Each run of a service has its own record, so an old one has no effect.
 fn record_path() -> Option<PathBuf> {
-    let directory = runtime_directory().or_else(|| first_directory("STATE_DIRECTORY"))?;
+    let directory = runtime_directory()?;
     Some(directory.join(format!("fence-{}.json", std::env::var("INVOCATION_ID").ok()?)))
-}
-
-fn first_directory(variable: &str) -> Option<PathBuf> {
-    std::env::split_paths(&std::env::var_os(variable)?).next()
 }

@@ -239,6 +239,10 @@ pub(crate) fn endpoint(id: u64, address: &str) -> Result<Endpoint, ChannelsError
 pub(crate) const OTHER_PORT: &str =
     "is not its client port: use the address of [listen] clients in its node.toml";
 
+/// The hint for a guard node that lacks a call.
+const TOO_OLD: &str = "the guard node runs an older release. Upgrade all guard nodes first; from a release before \
+    0.4.0, go through 0.4.0 (docs/operating/upgrading.md)";
+
 /// Whether the port belongs to another service, such as the port for peers. If only one method is missing, the node
 /// names it.
 pub(crate) fn is_other_port(status: &tonic::Status) -> bool {
@@ -250,6 +254,9 @@ pub(crate) fn is_other_port(status: &tonic::Status) -> bool {
 pub(crate) fn status_text(status: &tonic::Status) -> String {
     match std::error::Error::source(status) {
         None if is_other_port(status) => format!("the address {OTHER_PORT}"),
+        None if status.code() == tonic::Code::Unimplemented => {
+            format!("{}: {TOO_OLD}", status.message())
+        }
         None if status.message().is_empty() => status.code().description().to_owned(),
         None => status.message().to_owned(),
         Some(cause) => {

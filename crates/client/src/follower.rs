@@ -69,8 +69,7 @@ impl GuardClient {
         self.leader.channels().channel(node_id).filter(|_| self.leader.channels().is_usable(node_id))
     }
 
-    /// Measures in the background, if a call took long. A follower gets no round trip if it is of an older release, or
-    /// concludes no commits.
+    /// Measures in the background, if a call took long. A follower gets no round trip if it concludes no commits.
     pub(crate) fn measure_if_slow(&self, took: Duration) {
         let leader = self.leader.leader();
         let mut known = self.followers();

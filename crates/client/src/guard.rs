@@ -1,5 +1,6 @@
 //! The guard cluster from the view of one signer process, and the reasons why it may not answer.
 
+use crate::channels::status_text;
 use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
 use crate::operator::KeySelector;
 use crate::together::SharedCalls;
@@ -55,7 +56,7 @@ pub struct GuardClient {
     pub(crate) together: Arc<SharedCalls>,
 }
 
-/// The name of [`GuardClient`] in earlier releases.
+/// Another name of [`GuardClient`].
 pub type Guard = GuardClient;
 
 impl GuardClient {
@@ -81,7 +82,7 @@ impl GuardClient {
     }
 
     /// Says which share of a CometBFT key this signer has; `None` for the whole key. Returns the key, with the shares
-    /// of all signers. `None`: the guard cluster refuses it, or runs an older release.
+    /// of all signers. `None`: the guard cluster refuses it.
     ///
     /// # Errors
     /// If no guard node answers.
@@ -129,7 +130,7 @@ pub async fn get_key(
         }
         CallOutcome::Rejected { status, .. } => {
             let is_key_missing = status.code() == tonic::Code::NotFound;
-            Err(GetKeyError::Refused { message: status.message().to_owned(), is_key_missing })
+            Err(GetKeyError::Refused { message: status_text(&status), is_key_missing })
         }
     }
 }

@@ -34,7 +34,7 @@ impl From<&v1::Key> for KeyState {
 }
 
 impl KeyState {
-    /// The same as [`KeyState::from`], for programs of earlier releases.
+    /// The same as [`KeyState::from`].
     pub fn of(key: &v1::Key) -> Self {
         Self::from(key)
     }

@@ -3,6 +3,7 @@
 //! Invariant: as in `approve`, certainly not committed and unknown are never mixed. A renewal commits nothing, so it is
 //! either confirmed or not. Its answer describes a state after it was sent.
 
+use crate::channels::status_text;
 use crate::guard::GuardClient;
 use crate::key_health::KeyHealth;
 use crate::leader::CallOutcome;
@@ -67,9 +68,7 @@ impl GuardClient {
         match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => self.acquire_outcome(answer),
             CallOutcome::NotCommitted { message } => AcquireOutcome::Unavailable { message },
-            CallOutcome::Rejected { status, .. } => {
-                AcquireOutcome::Unknown { message: status.message().to_owned() }
-            }
+            CallOutcome::Rejected { status, .. } => AcquireOutcome::Unknown { message: status_text(&status) },
             CallOutcome::Unknown { message } => AcquireOutcome::Unknown { message },
         }
     }
@@ -143,9 +142,7 @@ impl GuardClient {
                     RenewOutcome::Unconfirmed { message }
                 }
             },
-            CallOutcome::Rejected { status, .. } => {
-                RenewOutcome::Refused { message: status.message().to_owned() }
-            }
+            CallOutcome::Rejected { status, .. } => RenewOutcome::Refused { message: status_text(&status) },
             CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
                 RenewOutcome::Unconfirmed { message }
             }

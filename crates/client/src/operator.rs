@@ -282,11 +282,6 @@ fn rejection_of(status: &Status) -> Option<OperatorError> {
         return Some(OperatorError::MembersRefused { refusal, message });
     }
     match status.code() {
-        Code::Unauthenticated if message.contains(".limited.interlock\" is not an identity") => {
-            let message =
-                "a guard node is too old for a certificate that is limited to keys: upgrade all guard nodes";
-            Some(OperatorError::NotAuthorised { message: message.to_owned() })
-        }
         Code::PermissionDenied | Code::Unauthenticated => Some(OperatorError::NotAuthorised { message }),
         Code::InvalidArgument
         | Code::NotFound

@@ -7,19 +7,12 @@ use interlock_proto::v1;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
 use std::time::Duration;
 use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 /// Longest wait for a page. A node may have to search many records for a few matches.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The head of the event trail has up to 150 bytes for each Ethereum validator.
 const HEAD_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-pub(crate) fn or_default<T: Default>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
-    match answer {
-        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(T::default())),
-        answer => answer,
-    }
-}
 
 impl OperatorClient {
     /// The newest audit records of one node, oldest first. Without a node, the first one that answers.
@@ -57,7 +50,7 @@ impl OperatorClient {
         .await
     }
 
-    /// The head or a page of the event trail of one node. An older release has neither.
+    /// The head or a page of the event trail of one node.
     pub async fn event_trail(
         &self,
         node_id: u64,
@@ -65,14 +58,14 @@ impl OperatorClient {
     ) -> Result<v1::EventTrailResponse, OperatorError> {
         let answered = self.first_answer(Some(node_id), PAGE_TIMEOUT, |channel| async move {
             let mut rpc = Rpc::new(channel).max_decoding_message_size(HEAD_BYTES_MAX);
-            or_default(rpc.event_trail(v1::EventTrailRequest { page }).await)
+            rpc.event_trail(v1::EventTrailRequest { page }).await
         });
         answered.await.map(|(_, response)| response)
     }
 
-    /// Makes an export an event. An older release records none.
+    /// Makes an export an event.
     pub async fn note_export(&self, request: &v1::NoteExportRequest) -> Result<(), OperatorError> {
-        let call = |channel| async { or_default(Rpc::new(channel).note_export(request.clone()).await) };
+        let call = |channel| async { Rpc::new(channel).note_export(request.clone()).await };
         read_of(self.leader.call(self.limits(STATUS_TIMEOUT, Repeat::Always), call).await).map(drop)
     }
 

@@ -2,7 +2,6 @@
 
 use crate::leader::{CallLimits, Repeat};
 use crate::operator::{ATTEMPT_TIMEOUT, OperatorClient, OperatorError, read_of};
-use crate::operator_audit::or_default;
 use interlock_proto::v1;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
 use std::time::Duration;
@@ -51,14 +50,14 @@ impl OperatorClient {
     }
 
     /// A backup without the full pages of the event trail, which [`Self::event_trail`] gives. It counts as a backup
-    /// only after [`Self::note_backup`]. A leader of an older release includes the pages, and counts it at once.
+    /// only after [`Self::note_backup`].
     pub async fn download_state(&self) -> Result<BackupDownload, OperatorError> {
         self.download(v1::SaveBackupRequest { state_only: true }).await
     }
 
     /// Tells the cluster that a backup is stored and verified.
     pub async fn note_backup(&self, request: v1::NoteBackupRequest) -> Result<(), OperatorError> {
-        let call = |channel| async move { or_default(Rpc::new(channel).note_backup(request).await) };
+        let call = |channel| async move { Rpc::new(channel).note_backup(request).await };
         read_of(self.leader.call(self.limits(ATTEMPT_TIMEOUT, Repeat::Always), call).await).map(drop)
     }
 

@@ -10,7 +10,7 @@ use interlock_proto::{CHANGES_MAX, v1};
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 /// Longest wait for one node. This is longer than the node itself waits for its log.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -76,15 +76,13 @@ impl OperatorClient {
     }
 
     /// Notes in each request whether its key was removed before. So a copy of the request that arrives after another
-    /// removal is refused. Nodes of older releases do not know this query.
+    /// removal is refused.
     pub(crate) async fn note_removals(&self, keys: &mut [v1::AddKeyRequest]) -> Result<(), OperatorError> {
         for chunk in keys.chunks_mut(CHANGES_MAX) {
             let request = v1::RemovedVersionsRequest { keys: chunk.to_vec() };
             let call = |channel| async { Rpc::new(channel).removed_versions(request.clone()).await };
-            let removed = match self.leader.call(self.limits(ATTEMPT_TIMEOUT, Repeat::Always), call).await {
-                CallOutcome::Rejected { status, .. } if status.code() == Code::Unimplemented => return Ok(()),
-                outcome => read_of(outcome)?.keys,
-            };
+            let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
+            let removed = read_of(self.leader.call(limits, call).await)?.keys;
             for (key, removed) in chunk.iter_mut().zip(removed) {
                 key.removed_version = removed.version;
             }
@@ -136,15 +134,10 @@ impl OperatorClient {
         self.change_many(keys, call).await
     }
 
-    /// Removes the notes that say that these frozen keys were not exported. Each request has the reason without its
-    /// note: a guard node of an older release freezes the key again with it, which needs an operator.
+    /// Removes the notes that say that these frozen keys were not exported.
     pub async fn record_exports(&self, keys: Vec<v1::FreezeKeyRequest>) -> Result<Changes, OperatorError> {
         let call = |mut rpc: Rpc<Channel>, keys| async move {
-            let request = v1::FreezeKeysRequest { keys };
-            match rpc.record_exports(request.clone()).await {
-                Err(status) if status.code() == Code::Unimplemented => rpc.freeze_keys(request).await,
-                answer => answer,
-            }
+            rpc.record_exports(v1::FreezeKeysRequest { keys }).await
         };
         self.change_many(keys, call).await
     }

@@ -1,5 +1,6 @@
 //! Tells a restored guard cluster what a signer may have signed in an old one.
 
+use crate::channels::status_text;
 use crate::guard::GetKeyError;
 use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
 use interlock_core::{Claim, ClusterId, KeyId, LocalHistory};
@@ -8,12 +9,11 @@ use interlock_proto::{CHANGES_MAX, history_to_wire, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use tonic::Code;
 
 /// Time limit of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The ID of the guard cluster, if it was restored and takes reports. A cluster of an older release takes none.
+/// The ID of the guard cluster, if it was restored and takes reports.
 ///
 /// # Errors
 /// If the guard cluster does not answer.
@@ -81,11 +81,8 @@ async fn call(
         CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
             Err(GetKeyError::Unavailable { message })
         }
-        CallOutcome::Rejected { status, .. } if status.code() == Code::Unimplemented => {
-            Ok(v1::ReportResponse::default())
-        }
         CallOutcome::Rejected { status, .. } => {
-            Err(GetKeyError::Refused { message: status.message().to_owned(), is_key_missing: false })
+            Err(GetKeyError::Refused { message: status_text(&status), is_key_missing: false })
         }
     }
 }

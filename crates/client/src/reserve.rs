@@ -104,9 +104,7 @@ impl GuardClient {
                 None => ReleaseOutcome::Unknown { message: "the answer has no outcome".to_owned() },
             },
             CallOutcome::NotCommitted { message } => ReleaseOutcome::Unavailable { message },
-            CallOutcome::Rejected { status, .. } => {
-                ReleaseOutcome::Unknown { message: status.message().to_owned() }
-            }
+            CallOutcome::Rejected { status, .. } => ReleaseOutcome::Unknown { message: status_text(&status) },
             CallOutcome::Unknown { message } => ReleaseOutcome::Unknown { message },
         }
     }

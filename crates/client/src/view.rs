@@ -30,8 +30,7 @@ pub struct KeyView {
     pub shared: bool,
     /// Newest approved position; `None` if nothing was approved.
     pub approved: Option<Position>,
-    /// What was approved there. `None`: it was imported without a payload, or no guard node says it, because they run
-    /// an older release.
+    /// What was approved there. `None`: it was imported without a payload.
     pub content: Option<Content>,
     /// How many heights the holder may reserve; zero disables windows.
     pub window_heights: u64,
@@ -76,10 +75,6 @@ impl KeyView {
     pub(crate) fn merge(current: &mut Option<Self>, mut update: Self) -> Merged {
         if let Some(known) = current {
             let same_lease = update.epoch == known.epoch && update.holder == known.holder;
-            // One position has only one payload, so it does not matter which node says it.
-            if update.approved == known.approved {
-                update.content = update.content.or(known.content);
-            }
             if update.log_index <= known.log_index {
                 return known.merge_extras(&update, same_lease);
             }
@@ -96,14 +91,9 @@ impl KeyView {
         Merged::News
     }
 
-    /// Updates values that a node keeps outside its log, or that nodes of an older release do not send. They may be new
-    /// even if the log index is not.
+    /// Updates values that a node keeps outside its log. They may be new even if the log index is not.
     fn merge_extras(&mut self, update: &Self, same_lease: bool) -> Merged {
-        let mut is_new = self.signatures.add_all(&update.signatures);
-        if update.approved == self.approved && update.content != self.content {
-            self.content = update.content;
-            is_new = true;
-        }
+        let is_new = self.signatures.add_all(&update.signatures);
         if same_lease && update.signed > self.signed {
             self.signed = update.signed;
             return Merged::News;
@@ -202,25 +192,6 @@ mod tests {
             assert_eq!(KeyView::merge(&mut current, contradiction), Merged::Contradiction);
         }
         assert_eq!(current, Some(view(7, 2, Some(3))));
-    }
-
-    #[test]
-    fn what_was_approved_is_learned_from_any_node_that_says_it() {
-        let content = |number| Content {
-            payload: Digest([number; 32]),
-            timestamp: Timestamp { seconds: i64::from(number), nanos: 0 },
-        };
-        let with = |log_index, height, content| KeyView { content, ..view(log_index, 1, Some(height)) };
-        let mut current = Some(with(7, 3, None));
-        assert_eq!(KeyView::merge(&mut current, with(7, 3, Some(content(3)))), Merged::News);
-        assert_eq!(KeyView::merge(&mut current, with(7, 3, None)), Merged::Old, "an older release");
-        assert_eq!(KeyView::merge(&mut current, with(8, 3, None)), Merged::News);
-        assert_eq!(current.as_ref().unwrap().content, Some(content(3)), "nothing else was approved");
-        assert_eq!(KeyView::merge(&mut current, with(9, 4, None)), Merged::News);
-        assert_eq!(current.as_ref().unwrap().content, None, "that was another position");
-        assert_eq!(KeyView::merge(&mut current, with(8, 3, Some(content(3)))), Merged::Old);
-        assert_eq!(KeyView::merge(&mut current, with(6, 4, Some(content(4)))), Merged::News);
-        assert_eq!(current.unwrap().content, Some(content(4)));
     }
 
     #[test]

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tonic::Streaming;
 use tonic::transport::Channel;
-use tonic::{Code, Streaming};
 
 /// Most nodes in a list. A cluster has three or five voters, and a few learners.
 const MEMBERS_MAX: usize = 64;
@@ -158,7 +158,7 @@ async fn watch(channels: Channels, id: u64, addresses: Vec<String>) {
             opened = there.inspect(|_| channels.replace(id, node)).or(opened);
         }
         record(opened.as_ref().map(|(first, _)| first.clone()));
-        if let Some((_, Some(mut later))) = opened.filter(is_ours) {
+        if let Some((_, mut later)) = opened.filter(is_ours) {
             while let Some(list) = next(&mut later).await {
                 record(Some(list));
                 pause = PAUSE_MIN;
@@ -171,23 +171,11 @@ async fn watch(channels: Channels, id: u64, addresses: Vec<String>) {
 }
 
 /// The list of a node, and its later lists. `None`: it tells none.
-async fn open(channels: &Channels, channel: Channel) -> Option<(MemberList, Option<Streaming<MemberList>>)> {
+async fn open(channels: &Channels, channel: Channel) -> Option<(MemberList, Streaming<MemberList>)> {
     let mut rpc = MembershipClient::new(channel);
-    let is_signer = channels.tls.as_ref()?.identity().role == Role::Signer;
     let ask = async {
-        match rpc.watch_members(v1::WatchMembersRequest {}).await.map(tonic::Response::into_inner) {
-            Ok(mut later) => Some((next(&mut later).await?, Some(later))),
-            // An older release tells only operators. Its list has no version, so it only adds addresses.
-            Err(status) if status.code() == Code::Unimplemented && !is_signer => {
-                let old = rpc.members(v1::MembersRequest { local: true }).await.ok()?.into_inner();
-                let client_addresses =
-                    old.members.into_iter().map(|node| (node.node_id, node.client_address)).collect();
-                let list =
-                    MemberList { cluster_id: old.cluster_id, client_addresses, ..MemberList::default() };
-                check_list(&list).ok().map(|()| (list, None))
-            }
-            Err(_) => None,
-        }
+        let mut later = rpc.watch_members(v1::WatchMembersRequest {}).await.ok()?.into_inner();
+        Some((next(&mut later).await?, later))
     };
     let (first, later) = timeout(OPEN_TIMEOUT, ask).await.ok()??;
     // This counts even if the node at the other address is used.

@@ -1,5 +1,6 @@
 //! Tells the guard cluster what a witness has seen on a chain.
 
+use crate::channels::status_text;
 use crate::guard::{GetKeyError, GuardClient};
 use crate::leader::CallOutcome;
 use interlock_proto::v1::{self, guard_client::GuardClient as Rpc};
@@ -12,7 +13,7 @@ impl GuardClient {
         self.leader.leader()
     }
 
-    /// Sends a report to the pinned cluster. `None`: the guard cluster refuses it, or runs an older release.
+    /// Sends a report to the pinned cluster. `None`: the guard cluster refuses it.
     ///
     /// # Errors
     /// If no guard node answers. It is harmless to send the report again.
@@ -26,9 +27,7 @@ impl GuardClient {
         match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => Ok(Some(answer)),
             CallOutcome::Rejected { status, .. } => {
-                if status.code() != tonic::Code::Unimplemented {
-                    tracing::warn!("report of the witness refused: {}", status.message());
-                }
+                tracing::warn!("report of the witness refused: {}", status_text(&status));
                 Ok(None)
             }
             CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {

@@ -6,7 +6,8 @@ use super::tests::head_at;
 use super::*;
 use crate::testing::{check, commit_json, vote_json};
 use crate::wire::{SeenCommit, Verified};
-use interlock_core::events::{ChainRecord, Fact, Note, RULES_WITH_ACCOUNTS, Stamp};
+use interlock_core::book::RULES_NEWEST;
+use interlock_core::events::{ChainRecord, Fact, Note, Stamp};
 use interlock_core::witness::Run;
 use interlock_core::{Action, ClusterId, Command, KeyId, State};
 use interlock_health::uptime::{Counts, stretches};
@@ -56,14 +57,14 @@ struct Guards {
 impl Guards {
     fn new() -> Self {
         let mut state = State::genesis(CLUSTER);
-        for rules in state.rule_version()..RULES_WITH_ACCOUNTS {
+        for rules in state.rule_version()..RULES_NEWEST {
             let action = Action::RaiseRules { expected_rules: rules, rules: rules + 1 };
             state.apply_batch(
                 rules.into(),
                 &[Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action }],
             );
         }
-        Self { state, log_index: RULES_WITH_ACCOUNTS.into(), runs: Vec::new() }
+        Self { state, log_index: RULES_NEWEST.into(), runs: Vec::new() }
     }
 
     fn chain(&self) -> &ChainRecord {

@@ -99,6 +99,7 @@ fn an_address_that_cannot_be_asked_is_refused_and_none_shows_its_path() {
         ("localhost:26657", "use http://HOST:PORT"),
         ("http://localhost:0", "use http://HOST:PORT"),
         ("tcp://localhost:26657", "use http://HOST:PORT"),
+        ("http://::1:26657", "in brackets"),
         ("https://u:p@localhost", "a password"),
         ("https://localhost/?key=s3cret", "question mark"),
     ] {
@@ -108,8 +109,7 @@ fn an_address_that_cannot_be_asked_is_refused_and_none_shows_its_path() {
     let shown = |url: &str| target_of(url).unwrap().to_string();
     assert_eq!(shown("http://127.0.0.1:26657/"), "http://127.0.0.1:26657");
     assert_eq!(shown("https://rpc.example.org/s3cret"), "https://rpc.example.org/...");
-    assert_eq!(shown("http://::1:26657"), "http://[::1]:26657");
-    assert_eq!(shown("https://::1:26657/s3cret"), "https://[::1]:26657/...");
+    assert_eq!(shown("https://[::1]:26657/s3cret"), "https://[::1]:26657/...");
 }
 
 #[tokio::test(start_paused = true)]

@@ -9,7 +9,7 @@ mod service;
 mod session;
 
 use crate::config::{GuardEndpoint, TlsFiles};
-use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
+use interlock_core::book::RULES_NEWEST;
 use interlock_core::cometbft::{CometbftClaim, Position};
 use interlock_core::command::AddKey;
 use interlock_core::ethereum::EthereumClaim;
@@ -86,8 +86,12 @@ pub struct Inner {
     pub payloads: usize,
     pub deposed: Option<Deposed>,
     pub reserve_scripts: VecDeque<ReserveAnswer>,
-    /// Updates have no windows, signatures and payloads, and sessions take no further keys, as with an older release.
-    pub older_nodes: bool,
+    /// Sessions take no further keys, as with release 0.4.0.
+    pub ignores_key_changes: bool,
+    /// Updates have no signatures, as after a restart of all nodes.
+    pub withholds_signatures: bool,
+    /// Updates allow no window, as if the new policy had not reached the signer yet.
+    pub withholds_windows: bool,
     /// Newest position that each process reported as signed. It stays after the sessions of the process have ended.
     pub signed: BTreeMap<(KeyId, Holder), Position>,
     pub signatures: BTreeMap<KeyId, HolderSignatures>,
@@ -140,10 +144,6 @@ impl Shared {
     pub fn apply(&self, command: &Command) -> Verdict {
         let verdict = {
             let mut inner = self.inner();
-            // A real node never proposes a command that the rules in force do not know.
-            if let Err(denial) = inner.state.book().check_readable(command) {
-                return Verdict::Denied(denial);
-            }
             inner.log_index += 1;
             let at = LogPosition { log_index: inner.log_index, item: 0 };
             inner.state.apply(at, command)
@@ -163,7 +163,7 @@ impl Shared {
             let record = inner.state.key(*key)?;
             let wire = interlock_proto::key_to_wire(*key, record);
             let last = record.watermark.cometbft().and_then(|watermark| watermark.last);
-            let content = last.and_then(|last| last.content).filter(|_| !inner.older_nodes);
+            let content = last.and_then(|last| last.content);
             Some(session_event::Kind::KeyUpdate(v1::KeyUpdate {
                 key_id: wire.key_id,
                 lease: wire.lease,
@@ -174,7 +174,7 @@ impl Shared {
                 approved_timestamp: content
                     .map(|content| interlock_proto::timestamp_to_wire(content.timestamp)),
                 log_index: inner.log_index,
-                window_heights: if inner.older_nodes { 0 } else { wire.window_heights },
+                window_heights: if inner.withholds_windows { 0 } else { wire.window_heights },
                 signed: record
                     .holder
                     .clone()
@@ -183,7 +183,7 @@ impl Shared {
                 signatures: inner
                     .signatures
                     .get(key)
-                    .filter(|_| !inner.older_nodes)
+                    .filter(|_| !inner.withholds_signatures)
                     .map(|signatures| signatures.to_wire_since(None))
                     .unwrap_or_default(),
             }))
@@ -192,12 +192,12 @@ impl Shared {
     }
 }
 
-/// A cluster as `interlock setup` makes it: without keys, and with the newest rule version.
+/// A new cluster: without keys, and with the newest rule version.
 pub fn new_state(cluster: ClusterId) -> State {
     let mut state = State::genesis(cluster);
-    for expected_rules in RULES_OLDEST..RULES_NEWEST {
+    for expected_rules in state.rule_version()..RULES_NEWEST {
         let action = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
-        let at = LogPosition { log_index: 0, item: expected_rules - RULES_OLDEST };
+        let at = LogPosition { log_index: 0, item: expected_rules };
         state.apply(at, &Command { cluster, key: KeyId::of_cluster(cluster), action });
     }
     assert_eq!(state.rule_version(), RULES_NEWEST);
@@ -225,7 +225,9 @@ impl FakeGuard {
             payloads: 0,
             deposed: None,
             reserve_scripts: VecDeque::new(),
-            older_nodes: false,
+            ignores_key_changes: false,
+            withholds_signatures: false,
+            withholds_windows: false,
             signed: BTreeMap::new(),
             signatures: BTreeMap::new(),
             reserved: Vec::new(),

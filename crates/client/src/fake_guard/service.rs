@@ -208,12 +208,12 @@ impl Guard for Service {
         }))
     }
 
-    /// Like a release that lacks this method.
+    /// Like a follower that concludes no commits.
     async fn await_approvals(
         &self,
         _request: Request<v1::ApproveBatchRequest>,
     ) -> Result<Response<v1::ApproveBatchResponse>, Status> {
-        Err(Status::unimplemented("unknown method"))
+        Err(Status::unavailable("the fake guard concludes no commits"))
     }
 
     async fn acquire(
@@ -363,7 +363,7 @@ impl Guard for Service {
         &self,
         _: Request<v1::SetShareRequest>,
     ) -> Result<Response<v1::SetShareResponse>, Status> {
-        Err(Status::unimplemented("like a guard node of an older release"))
+        Err(Status::failed_precondition("the fake guard stores no shares"))
     }
 
     async fn witness(
@@ -371,7 +371,7 @@ impl Guard for Service {
         request: Request<v1::WitnessRequest>,
     ) -> Result<Response<v1::WitnessResponse>, Status> {
         let Some(v1::witness_request::Seen::Live(report)) = request.into_inner().seen else {
-            return Err(Status::unimplemented("like a guard node of an older release"));
+            return Err(Status::failed_precondition("the fake guard judges only live keys"));
         };
         self.check_leader()?;
         let mut answer = v1::WitnessResponse::default();

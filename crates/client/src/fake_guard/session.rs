@@ -17,7 +17,7 @@ pub async fn run_session(
     events: mpsc::Sender<Result<v1::SessionEvent, Status>>,
 ) {
     let (signer, incarnation) = (holder.signer.to_string(), holder.incarnation);
-    let takes_key_changes = !shared.inner().older_nodes;
+    let takes_key_changes = !shared.inner().ignores_key_changes;
     let cluster_id = {
         let mut inner = shared.inner();
         inner.opened += 1;

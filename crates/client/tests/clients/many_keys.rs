@@ -1,6 +1,7 @@
 //! Changes to many keys: each key has its own outcome, and no error hides that keys were changed.
 
 use crate::scripted::{Nodes, denied, lost, not_leader};
+use interlock_client::LeaderClient;
 use interlock_client::{Changes, OperatorClient, OperatorError};
 use interlock_proto::v1::change_response::Outcome;
 use interlock_proto::{CHANGES_MAX, Role, v1};
@@ -164,17 +165,22 @@ async fn each_addition_names_the_removal_of_its_own_key() {
 }
 
 #[tokio::test]
-async fn keys_are_added_without_their_removals_only_by_an_older_release() {
+async fn a_node_that_lacks_a_call_changes_nothing_and_names_the_upgrade() {
     let nodes = Nodes::start(1).await;
     let added = nodes.on("AddKeys", |_, _: &v1::AddKeysRequest| Ok(all_done(0..1)));
+    let frozen = nodes.on("FreezeKeys", |_, _: &v1::FreezeKeysRequest| Ok(all_done(0..1)));
     let client = nodes.operator();
-    assert_eq!(versions(client.add_shared_keys(vec![addition(2)]).await.unwrap()), [0]);
+    let leader = LeaderClient::new(nodes.channels(Role::Signer, &nodes.endpoints));
 
-    nodes.in_turn::<v1::RemovedVersionsRequest, v1::RemovedVersionsResponse>(
-        "RemovedVersions",
-        vec![Err(Status::invalid_argument("no such protocol"))],
-    );
-    let refused = client.add_shared_keys(vec![addition(2)]).await.unwrap_err();
-    assert!(matches!(refused, OperatorError::Invalid { .. }), "{refused:?}");
-    assert_eq!(added.nodes().len(), 1);
+    for error in [
+        client.add_shared_keys(vec![addition(2)]).await.unwrap_err().to_string(),
+        client.record_exports(vec![Default::default()]).await.unwrap_err().to_string(),
+        client.event_trail(1, None).await.unwrap_err().to_string(),
+        client.note_export(&Default::default()).await.unwrap_err().to_string(),
+        client.note_backup(Default::default()).await.unwrap_err().to_string(),
+        interlock_client::takes_reports(&leader).await.unwrap_err().to_string(),
+    ] {
+        assert_eq!(error.matches("go through 0.4.0").count(), 1, "{error}");
+    }
+    assert!(added.nodes().is_empty() && frozen.nodes().is_empty());
 }

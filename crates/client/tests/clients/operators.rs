@@ -3,7 +3,7 @@
 use crate::scripted::{Nodes, denied, lost, not_leader};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use interlock_client::fake_guard::PATIENCE;
-use interlock_client::{Change, GuardEndpoint, KeySelector, OperatorClient, OperatorError, Rules};
+use interlock_client::{Change, KeySelector, OperatorClient, OperatorError, Rules};
 use interlock_core::{Epoch, KeyId, Rule};
 use interlock_proto::v1::{change_response, failover_response, raise_rules_response};
 use interlock_proto::{MembersRefusal, Role, v1};
@@ -349,8 +349,17 @@ async fn this_machine_is_only_as_far_ahead_as_it_is_of_every_node_that_answers()
     assert!(ahead > 2 * HOUR - PATIENCE && ahead <= 2 * HOUR, "{ahead:?}");
 }
 
+/// Each node tells this list, and keeps its stream open.
+fn tell_members(nodes: &Nodes, addresses: Vec<(u64, String)>) {
+    let client_addresses = addresses.into_iter().collect();
+    let list = v1::MemberList { cluster_id: vec![7; 16], client_addresses, ..Default::default() };
+    nodes.on_stream("WatchMembers", move |_, _: Streaming<v1::WatchMembersRequest>| {
+        let lists = stream::iter([Ok(list.clone())]).chain(stream::pending()).boxed();
+        std::future::ready(Ok(lists)).boxed()
+    });
+}
+
 /// Node 3 leads. At a wrong address, another node answers, and TLS refuses it.
-/// These nodes run a release that answers only `Members`.
 #[tokio::test]
 async fn the_cluster_knows_the_address_of_a_leader_that_is_configured_wrongly() {
     let nodes = Nodes::start(3).await;
@@ -358,23 +367,8 @@ async fn the_cluster_knows_the_address_of_a_leader_that_is_configured_wrongly() 
         3 => Ok(changed()),
         _ => Err(not_leader(Some(3))),
     });
-    let member = |guard: &GuardEndpoint| v1::Member {
-        node_id: guard.id,
-        client_address: guard.address.clone(),
-        ..Default::default()
-    };
-    let members = v1::MembersResponse {
-        cluster_id: vec![7; 16],
-        members: nodes.endpoints.iter().map(member).collect(),
-        ..Default::default()
-    };
-    // A follower answers only from its own state.
-    nodes.on(
-        "Members",
-        move |_, request: &v1::MembersRequest| {
-            if request.local { Ok(members.clone()) } else { Err(not_leader(Some(3))) }
-        },
-    );
+    let addresses = nodes.endpoints.iter().map(|guard| (guard.id, guard.address.clone()));
+    tell_members(&nodes, addresses.collect());
     let mut wrong = nodes.endpoints.clone();
     wrong[2].address = wrong[0].address.clone();
     for configured in [&wrong[..], &wrong[..1]] {
@@ -393,10 +387,6 @@ async fn the_configured_address_is_used_again_if_that_of_the_cluster_fails_too()
         2 => Err(lost()),
         _ => Err(not_leader(Some(2))),
     });
-    let members = vec![v1::Member { node_id: 2, client_address: inside, ..Default::default() }];
-    nodes.in_turn::<v1::MembersRequest, _>(
-        "Members",
-        vec![Ok(v1::MembersResponse { cluster_id: vec![7; 16], members, ..Default::default() })],
-    );
+    tell_members(&nodes, vec![(2, inside)]);
     assert_eq!(nodes.operator().freeze(KEY, 7, "why").await, Ok(CHANGE));
 }

@@ -226,7 +226,7 @@ async fn an_update_reaches_the_view_of_its_key_with_every_value() {
     let released = v1::KeyUpdate { approved: whole.approved, shared: true, ..free(21) };
     let view = world.update(&session, KEYS[1], released).await;
     assert_eq!((view.holder, view.active, view.shared, view.signed), (None, false, true, None));
-    assert_eq!((view.window_heights, view.content), (0, Some(content)));
+    assert_eq!((view.window_heights, view.content), (0, None));
 
     let without_time = v1::KeyUpdate { approved_timestamp: None, ..whole };
     assert_eq!(world.update(&session, KEYS[2], without_time).await.content, None);

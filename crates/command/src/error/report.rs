@@ -38,7 +38,7 @@ impl ErrorView {
 
     fn print(&self, form: OutputFormat) -> ExitCode {
         output::note(self.text.trim_end());
-        // Scripts for the first release search stderr for the text. Newer ones read the last line.
+        // People read the text above. A script reads the last line.
         if form == OutputFormat::Json {
             output::note(output::json_line(self).trim_end());
         }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub(super) struct Introduction {
     /// All signers must have the same text.
     pub(super) split: String,
-    /// Unused. Without this field, release 3159e506 reports an attack instead of another `split`.
+    /// Unused. A signer of release 0.4.0 refuses an introduction without it.
     pub(super) run: u64,
     pub(super) exchange_key: [u8; 32],
     /// The names of its `[[key]]` sections with this public key.

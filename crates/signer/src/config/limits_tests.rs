@@ -109,7 +109,7 @@ fn every_key_and_every_node_is_checked() {
     refused(&[&a, &b, &node("n0", "other")], "key b has two nodes named n0");
     refused(&[&a, &b, &c, &node("last", "a-1")], "keys c and a both have a node at unix:///run/a-1");
     accepted(&[&a, &node("again", "a-1")]);
-    accepted(&[&a, &b, "rpc_address = 'http://::1:26657'\n"]);
+    accepted(&[&a, &b, "rpc_address = 'http://[::1]:26657'\n"]);
     for address in ["node:26657", "http://node:26657/?page=1", "tcp://node:26657"] {
         refused(&[&a, &b, &format!("rpc_address = '{address}'\n")], "key b, node n1: rpc_address");
     }

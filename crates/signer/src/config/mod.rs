@@ -366,7 +366,7 @@ fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {
     }
     for node in &key.nodes {
         if let Some(address) = &node.rpc_address {
-            interlock_witness::address::check(address).map_err(|problem| {
+            interlock_witness::address::target_of(address).map_err(|problem| {
                 let (key, node) = (key.name.clone(), node.name.clone());
                 ConfigError::RpcAddress { key, node, problem }
             })?;
@@ -472,9 +472,9 @@ mod tests {
         assert!(matches!(refused("node-b\"", "node-a\""), ConfigError::DuplicateNode { .. }));
         let rpc = refused("name = \"node-a\"", "name = \"node-a\"\nrpc_address = \"node:26657\"");
         assert!(rpc.to_string().contains("node-a") && rpc.to_string().contains("http://"), "{rpc}");
-        // Bug: after an upgrade, a signer that had signed with this address did not start.
         let with_password = "name = \"node-a\"\nrpc_address = \"http://monitor:secret@127.0.0.1:26657\"";
-        parse(&GOOD.replace("name = \"node-a\"", with_password)).unwrap().check().unwrap();
+        let password = refused("name = \"node-a\"", with_password).to_string();
+        assert!(password.contains("credentials_file") && !password.contains("secret"), "{password}");
         let timing = |line: &str| refused("[tls]", &format!("[timing]\n{line}\n[tls]"));
         assert!(matches!(
             timing("redial_ms = 501"),

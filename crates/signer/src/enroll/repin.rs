@@ -5,7 +5,7 @@
 //! under the old cluster (S7).
 //!
 //! Other signers do not know what this one signed. So it first reports its watermarks. The new cluster applies each
-//! report, or stores it and stops the key. A cluster of an older release may do neither. Then the key stays pinned to
+//! report, or stores it and stops the key. A cluster that was not restored does neither. Then the key stays pinned to
 //! the old cluster until an operator has imported its history.
 
 use super::{

@@ -347,8 +347,8 @@ async fn a_request_that_nobody_decides_is_held_while_its_node_waits_when_the_key
 #[tokio::test]
 async fn a_vote_that_is_asked_for_again_after_a_crash_gets_the_same_signature_and_no_other_does() {
     let rig = Rig::new().await;
-    // Nodes of an older release do not send the signature to the new process, so it signs again.
-    rig.guard.shared.inner().older_nodes = true;
+    // Restarted nodes cannot send the signature to the new process, so it signs again.
+    rig.guard.shared.inner().withholds_signatures = true;
     let (alpha, mut node) = rig.start_holder("alpha").await;
     let first = node.vote(prevote(5, 1)).await.unwrap();
     let reported = |inner: &Inner| (!inner.signed.is_empty()).then_some(());

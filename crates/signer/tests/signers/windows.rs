@@ -306,7 +306,7 @@ async fn a_window_of_another_lease_or_process_opens_nothing() {
 #[tokio::test]
 async fn an_approval_that_meets_our_own_window_asks_for_the_window() {
     let rig = Rig::new().await;
-    rig.guard.shared.inner().older_nodes = true;
+    rig.guard.shared.inner().withholds_windows = true;
     rig.guard.allow_windows(rig.key_id, AHEAD);
     let (_signer, mut node) = rig.start_holder("alpha").await;
     rig.guard.reserve_as(rig.key_id, 5, 5 + AHEAD);

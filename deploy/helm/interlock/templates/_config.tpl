@@ -121,8 +121,6 @@ metrics: {token_file: /run/interlock/metrics/token}
 {{- $_ := set $config "tezos" (dict "listen" ($own.tezos.listen | default (printf "%s:6732" $root.Values.listen))) -}}
 {{- end -}}
 {{- $byKey := include "interlock.cosigners" . | fromJson -}}
-{{- /* Older images know only one list for all keys. */ -}}
-{{- $isOneList := eq (values $byKey | uniq | len) 1 -}}
 {{- $_ := unset $own "cosigner" -}}
 {{- range $key := $own.key -}}
 {{- $_ := unset $key "cosigner" -}}
@@ -130,7 +128,7 @@ metrics: {token_file: /run/interlock/metrics/token}
 {{- range $name, $address := get $byKey $key.name | default dict -}}
 {{- $cosigners = append $cosigners (dict "name" $name "address" $address) -}}
 {{- end -}}
-{{- if $cosigners }}{{ $_ := set ($isOneList | ternary $own $key) "cosigner" $cosigners }}{{ end -}}
+{{- if $cosigners }}{{ $_ := set $key "cosigner" $cosigners }}{{ end -}}
 {{- end -}}
 {{- if $byKey -}}
 {{- $_ := set $config.listen "cosigners" (dig "listen" "cosigners" (printf "%s:7405" $root.Values.listen) $own) -}}

@@ -118,8 +118,7 @@ spec:
         - name: {{ .component }}
           {{- include "interlock.container" . | nindent 10 }}
           {{- if eq .process "signer" }}
-          # An image of release 0.1.0 has only `interlock`.
-          command: [sh, -c, 'command -v interlock-signer >/dev/null && exec interlock-signer start; exec interlock signer start']
+          command: [interlock-signer, start]
           {{- else }}
           command: [interlock, {{ .process }}, start]
           {{- end }}

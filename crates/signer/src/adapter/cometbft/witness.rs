@@ -232,7 +232,7 @@ impl Witness {
         let on_foreign = self.config.as_ref().and_then(|config| config.on_foreign);
         report.freeze = on_foreign == Some(OnForeign::Freeze);
         report.uses_default = on_foreign.is_none();
-        // Earlier releases did not need the RPC of a node, so their keys miss it only with a configured witness.
+        // A key can sign without the RPC of a node. So it is blind only if it has a configured witness and a node.
         if self.config.is_none() || report.nodes.is_empty() {
             report.blind_by_default = report.blind.take();
         }
@@ -247,7 +247,7 @@ impl Witness {
             Ok(None) => {
                 tracing::warn!(
                     key = %self.signer.name,
-                    "no witness: the guard cluster runs an older release, or this signer is not registered for the key"
+                    "no witness: the guard cluster refuses the reports; register this signer for the key"
                 );
                 (Some(v1::WitnessResponse::default()), Ok(Delivery::Refused))
             }
@@ -265,6 +265,7 @@ impl Witness {
 fn is_on_this_host(node: &NodeConfig) -> bool {
     let is_dialed_here = match &node.address {
         Address::Tcp { host, port, .. } | Address::Noise { host, port, .. } => {
+            let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
             is_local(&format!("http://{host}:{port}"))
         }
         Address::Unix { .. } => true,

@@ -282,13 +282,13 @@ impl Witness {
         for some in keys.chunks(WITNESSED_MAX).chain(keys.is_empty().then_some(keys)) {
             let key_ids = some.iter().map(|key| key.0.to_vec()).collect();
             let answer = self.call(Seen::Live(v1::LiveReport { key_ids, ..report.clone() })).await?;
-            let answer = answer.ok_or("upgrade the guard nodes")?;
+            let answer = answer.ok_or("the leader refuses the report: read the log of this signer")?;
             foreign.extend(answer.foreign_key_ids.iter().filter_map(|id| interlock_proto::key_id(id).ok()));
         }
         Ok(foreign)
     }
 
-    /// `None`: the leader refuses the report, or is too old for it.
+    /// `None`: the leader refuses the report.
     async fn call(&self, seen: Seen) -> Result<Option<v1::WitnessResponse>, String> {
         let request = v1::WitnessRequest { seen: Some(seen), ..v1::WitnessRequest::default() };
         let answer = self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;

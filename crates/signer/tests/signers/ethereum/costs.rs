@@ -54,9 +54,9 @@ async fn a_change_of_the_keys_sends_only_the_changed_keys() {
 }
 
 #[tokio::test]
-async fn nodes_of_an_older_release_get_changed_keys_in_a_new_session() {
+async fn nodes_that_take_no_key_changes_get_changed_keys_in_a_new_session() {
     let world = World::new().await;
-    world.guard.shared.inner().older_nodes = true;
+    world.guard.shared.inner().ignores_key_changes = true;
     let [before, after] = change_keys(&world).await;
     assert!(after.0 >= before.0 + 3 * 3, "{before:?} {after:?}");
 }

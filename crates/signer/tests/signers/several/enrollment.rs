@@ -35,7 +35,7 @@ async fn the_newest_approval_counts_as_signed_with_its_payload() {
     world.enroll().await;
     assert_eq!(world.durable("val.watermark"), (FLOOR, Some(7)));
     // These nodes pass no signature on, so alpha itself decides.
-    world.rig.guard.shared.inner().older_nodes = true;
+    world.rig.guard.shared.inner().withholds_signatures = true;
     let _alpha = world.start(&["val"]).await;
     node.accept().await;
     let error = node.vote(prevote(7, 2)).await.unwrap_err();

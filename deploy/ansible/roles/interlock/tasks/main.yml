@@ -12,7 +12,7 @@
   ansible.builtin.fail:
     msg: >-
       {{ interlock_data }} is not there. If this machine is new, say so with -e found=true. If it lost its disk, do not: replace the node under a new id
-      (docs/operating/replacing-a-node.md), or enroll the signer as docs/operating/backup-and-restore.md says.
+      (docs/operating/replace-a-machine.md), or enroll the signer as docs/operating/backup-and-restore.md says.
   when: not data.stat.exists and not found | default(false) | bool
 
 - name: Start the guard node

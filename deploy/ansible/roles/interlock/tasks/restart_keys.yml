@@ -1,5 +1,5 @@
-# A reload of 0.2.0 changes only CometBFT keys. For the others, the signer stops, enrolls the new keys, and starts again. The first such
-# key and its section in signer.toml are valid only together, so this comes before each other restart.
+# The first Tezos or generic key and its section in signer.toml are valid only together, and that section needs a restart.
+# So the signer stops, enrolls the new keys, and starts again. This comes before each other restart.
 - name: Look for changed Tezos and generic keys
   ansible.builtin.shell:
     cmd: |
