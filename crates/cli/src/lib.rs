@@ -49,6 +49,7 @@ mod signing_history;
 mod status;
 #[cfg(test)]
 mod test_disk;
+mod toml_file;
 pub mod tools;
 
 use args::{BUILD, Cli, Command};

@@ -7,6 +7,7 @@ use super::options::Options;
 use super::shell::Word;
 use crate::output;
 use crate::setup::is_local;
+use crate::toml_file::TomlFile;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_messages::cometbft::chains::{Chain, Check, Need};
@@ -144,7 +145,7 @@ impl Node {
         if *double_sign_check_height != 0 {
             return Err(NodeProblem::ChecksHeight);
         }
-        let mut expected: toml::Table = self.text.parse().map_err(|_| NodeProblem::NotEditable)?;
+        let mut config: TomlFile = self.text.parse().map_err(|_| NodeProblem::NotEditable)?;
         // With an identity in it, the two sides have different addresses.
         let is_plain = matches!(address, Address::Tcp { peer_id: None, .. } | Address::Unix { .. });
         if !is_plain || !self.chain.connects_as_usual() {
@@ -157,17 +158,8 @@ impl Node {
             return Err(NodeProblem::OtherSigner(signer_address.clone()));
         }
 
-        let value = toml::Value::from(address.to_string());
-        let new_line = format!("{SETTING} = {value}\n");
-        let mut lines: Vec<&str> = self.text.split_inclusive('\n').collect();
-        match lines.iter().position(|line| line.split('=').next().map(str::trim) == Some(SETTING)) {
-            Some(at) => lines[at] = &new_line,
-            None => lines.insert(0, &new_line),
-        }
-
-        let text = lines.concat();
-        expected.insert(SETTING.to_owned(), value);
-        if text.parse().ok() == Some(expected) { Ok(Some(text)) } else { Err(NodeProblem::NotEditable) }
+        config.insert(SETTING.to_owned(), address.to_string().into());
+        Ok(Some(config.to_string()))
     }
 }
 

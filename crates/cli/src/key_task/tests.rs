@@ -132,7 +132,6 @@ fn a_node_that_would_not_sign_is_found_before_the_stop() {
         ("priv_validator_laddr = 'x'", NodeProblem::OtherSigner("x".to_owned())),
         ("[consensus]\ndouble_sign_check_height = 5", NodeProblem::ChecksHeight),
         ("[priv-validator]", NodeProblem::NotEditable),
-        ("[rpc]\npriv_validator_laddr = ''", NodeProblem::NotEditable),
     ] {
         assert_eq!(node(text).with_signer(&"tcp://127.0.0.1:1".parse().unwrap()), Err(problem));
     }

@@ -5,13 +5,14 @@
 use super::args::Listing;
 use super::config_files::{any_address, node_name};
 use super::nodes::is_local;
+use crate::toml_file::TomlFile;
 use interlock_proto::v1;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use toml::{Table, Value, toml};
 
 /// Parsed configuration files, by their path in the directory of a machine.
-pub(super) type Files = BTreeMap<String, Table>;
+pub(super) type Files = BTreeMap<String, TomlFile>;
 
 /// The sections `[[name]]` of a table.
 pub(super) fn sections<'a>(table: &'a Table, name: &str) -> impl Iterator<Item = &'a Table> + use<'a> {

@@ -6,6 +6,7 @@ use super::like::{self, Files, sections, text};
 use crate::apply::{chain_files, file::WantedKey};
 use crate::pki::file_stem;
 use crate::script::{Script, Task, on_machine};
+use crate::toml_file::TomlFile;
 use interlock_client::KeyState;
 use interlock_core::{ClusterId, Protocol};
 use interlock_node::RosterMember;
@@ -107,7 +108,7 @@ impl Plan {
     pub(super) fn restored_guard(
         now: &Present<'_>,
         host: &str,
-        config: Table,
+        config: TomlFile,
         member: &RosterMember,
         is_first: bool,
     ) -> Result<Self, String> {
@@ -181,7 +182,7 @@ impl Plan {
     /// `change` begins the `cluster` command with which the node joins. `None`: it is the first node of a restore.
     fn add_node_file(
         &mut self,
-        mut config: Table,
+        mut config: TomlFile,
         own: &RosterMember,
         cluster: Option<ClusterId>,
         change: Option<&str>,
@@ -198,7 +199,7 @@ impl Plan {
             config.insert("member".to_owned(), vec![member].into());
         }
         self.set("data_dir", [on_machine(text(&config, "data_dir"))]);
-        self.add_file("node.toml", config.to_string(), config);
+        self.add_file("node.toml", config.to_string(), &config);
     }
 
     fn add_signer(&mut self, own: &SignerArg, now: &Present<'_>, guards: Vec<Table>) -> Result<(), String> {
@@ -249,13 +250,13 @@ impl Plan {
                 shares.insert(on_machine(share), &key.name);
                 cosigners.extend(key.signers.iter().filter(|other| *other != name));
             }
-            self.add_file(&format!("{CHAIN_DIR}/{}.toml", key.name), content, file);
+            self.add_file(&format!("{CHAIN_DIR}/{}.toml", key.name), content, &file);
         }
         self.set("shares", shares.keys());
         self.set("split_keys", shares.values());
         self.set_cosigners(&mut config, own, now, &cosigners)?;
-        self.add_file("operator.toml", viewer.to_string(), viewer);
-        self.add_file("signer.toml", config.to_string(), config);
+        self.add_file("operator.toml", viewer.to_string(), &viewer);
+        self.add_file("signer.toml", config.to_string(), &config);
         Ok(())
     }
 
@@ -300,8 +301,8 @@ impl Plan {
         Ok(())
     }
 
-    fn add_file(&mut self, name: &str, content: String, parsed: Table) {
-        for path in like::named_files("", &parsed.into()) {
+    fn add_file(&mut self, name: &str, content: String, parsed: &Table) {
+        for path in like::named_files("", &parsed.clone().into()) {
             match path.starts_with('$') {
                 true => self.notes.push(format!("first give the new service its credential {path:?}")),
                 false => drop(self.needs.insert(on_machine(&path))),

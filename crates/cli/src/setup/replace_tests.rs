@@ -81,6 +81,7 @@ fn the_state_comes_from_the_cluster_and_all_other_settings_stay() {
     for setting in ["webhook", "failover", "data_dir"] {
         assert_eq!(file(&plan, "node.toml")[setting], like["node.toml"][setting]);
     }
+    assert!(plan.files["node.toml"].contains("# open to the other guard nodes"), "comments stay");
     assert!(!plan.files["node.toml"].contains("raise_rules"), "it would raise the rules of the others");
     let mut signer = file(&plan, "signer.toml");
     signer.extend(file(&plan, "chains/val.toml"));

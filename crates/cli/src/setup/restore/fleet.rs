@@ -7,6 +7,7 @@ use super::layout::NewCluster;
 use crate::script::on_machine;
 use crate::setup::args::SetupArgs;
 use crate::setup::like::{Files, sections, text};
+use crate::toml_file::TomlFile;
 use interlock_disk::RealDisk;
 use interlock_signer::{FoundWatermark, WatermarkError, read_watermarks};
 use interlock_tls::certificates_in;
@@ -58,8 +59,7 @@ pub(super) struct Service {
     pub(super) host: String,
     /// As in the file `machines`, such as `signer-alpha`.
     pub(super) owner: String,
-    pub(super) config: Table,
-    pub(super) config_text: String,
+    pub(super) config: TomlFile,
     /// The `[[key]]` sections of a signer, also those of its chain files.
     pub(super) keys: Vec<Table>,
     /// It ran when the script began.
@@ -248,8 +248,7 @@ fn is_service(owner: &str) -> bool {
 }
 
 fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<&str, &str>) -> Option<Service> {
-    let config_text = (*files.get(format!("{unit}.toml").as_str())?).to_owned();
-    let config: Table = config_text.parse().ok()?;
+    let config: TomlFile = files.get(format!("{unit}.toml").as_str())?.parse().ok()?;
     let owner = Path::new(text(&config, "tls.cert")).file_stem()?.to_str()?.escape_debug().to_string();
 
     let mut keys: Vec<_> = sections(&config, "key").cloned().collect();
@@ -270,18 +269,7 @@ fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<&str, &str>
     };
     let watermarks = if unit == Unit::Signer { read_copy(&copy) } else { Ok(Vec::new()) };
     let was_active = files.contains_key(unit.to_string().as_str());
-    Some(Service {
-        unit,
-        host: host.to_owned(),
-        owner,
-        config,
-        config_text,
-        keys,
-        was_active,
-        stop,
-        copy,
-        watermarks,
-    })
+    Some(Service { unit, host: host.to_owned(), owner, config, keys, was_active, stop, copy, watermarks })
 }
 
 fn read_copy(copy: &Path) -> Result<Vec<FoundWatermark>, Gap> {

@@ -132,7 +132,9 @@ impl Layout {
         let mut config = model.clone();
         like::move_to(&mut config, &owner, kept.map_or(host, |old| host_of(&old.client_address)), None);
         if own.is_some() || (kept.is_some() && model.get("node_id") == Some(&id.cast_signed().into())) {
-            config.extend(model.into_iter().filter(|(name, _)| name == "listen" || name == "region"));
+            config.extend(
+                Table::clone(&model).into_iter().filter(|(name, _)| name == "listen" || name == "region"),
+            );
         }
         config.extend(region.iter().map(|region| ("region".to_owned(), region.as_str().into())));
 

@@ -335,7 +335,7 @@ fn write_jobs(
             Action::Configure => service.job(&[&ca]),
         });
         started.push(service);
-        if let Some(config) = services::updated_config(&service.config_text, cluster) {
+        if let Some(config) = services::updated_config(&service.config.to_string(), cluster) {
             write(&service.copy.with_added_extension("toml"), &config)?;
         }
     }

@@ -4,6 +4,7 @@ use super::fleet::{Fleet, Gap, Service, Unit};
 use super::layout::{Endpoint, NewCluster};
 use crate::setup::like::{sections, text};
 use crate::setup::one_machine::{guard_section, host_of};
+use crate::toml_file::TomlFile;
 use interlock_client::KeyState;
 use interlock_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,15 +78,11 @@ pub(super) fn holders<'a>(fleet: &Fleet, keys: &'a [v1::Key]) -> BTreeSet<&'a st
 
 /// The configuration of a client for the new cluster. `None`: it needs no change.
 pub(super) fn updated_config(old: &str, cluster: &NewCluster) -> Option<String> {
-    // A new cluster ID alone keeps the comments of the file.
-    let config: Table = old.parse().ok()?;
-    let mut new = match text(&config, "cluster_id") {
-        "" => old.to_owned(),
-        id => old.replace(id, &cluster.id),
-    };
+    let mut config: TomlFile = old.parse().ok()?;
+    if let Some(id) = config.get_mut("cluster_id") {
+        *id = cluster.id.as_str().into();
+    }
 
-    let before: Table = new.parse().ok()?;
-    let mut config = before.clone();
     update_guards(&mut config, &cluster.endpoints);
     let cosigners = config.get_mut("cosigner").and_then(toml::Value::as_array_mut);
     for cosigner in cosigners.into_iter().flatten().filter_map(toml::Value::as_table_mut) {
@@ -96,9 +93,7 @@ pub(super) fn updated_config(old: &str, cluster: &NewCluster) -> Option<String> 
         }
     }
 
-    if config != before {
-        new = config.to_string();
-    }
+    let new = config.to_string();
     (new != old).then_some(new)
 }
 

@@ -189,12 +189,25 @@ fn guard_nodes_keep_the_ids_of_their_hosts() {
 fn settings_change_only_where_the_new_cluster_differs() {
     let signer = "# mine\nguard = [{ id = 1, address = 'proxy:1' }]\ncosigner = [{ name = 'beta', address = 'd:9' }]\n";
     assert_eq!(updated_config(signer, &cluster(false)), None);
-    let agent = |cluster| format!("cluster_id = '{cluster}'\n{signer}");
+    let agent = |cluster| format!("cluster_id = \"{cluster}\"\n{signer}");
     assert_eq!(updated_config(&agent(OLD), &cluster(false)), Some(agent(NEW)));
 
     let cluster = NewCluster { moved: [("beta".into(), "f".into())].into(), ..cluster(true) };
     let moved = updated_config(signer, &cluster).unwrap();
     assert!(moved.contains("\"a:7401\"") && moved.contains("\"f:9\"") && !moved.contains("proxy"), "{moved}");
+}
+
+/// Bug: a restore that changed an address deleted all comments, and sorted the settings.
+#[test]
+fn a_changed_address_leaves_the_rest_of_the_file_as_it_is() {
+    let file = |guard: &str, cosigner: &str| {
+        format!(
+            "# ticket 7\nstate_dir = 's'   # on the fast disk\nchain_dir = 'c'\n\n# Frankfurt\n[[guard]]\nid = 1\n\
+             address = {guard} # no proxy\n\n[[cosigner]]\nname = 'beta'\naddress = {cosigner}\n# the end\n"
+        )
+    };
+    let cluster = NewCluster { moved: [("beta".into(), "f".into())].into(), ..cluster(true) };
+    assert_eq!(updated_config(&file("'old:1'", "'d:9'"), &cluster), Some(file("\"a:7401\"", "\"f:9\"")));
 }
 
 #[test]
