@@ -2,12 +2,13 @@
 
 use super::file::{KeySection, WantedKey};
 use crate::error::CliError;
-use crate::input_file;
+use crate::input_file::{self, FILE_BYTES_MAX};
 use crate::new_files::{NewFile, replace_all};
 use crate::operator::wrong_argument;
 use interlock_command::config::ConfigFile;
 use interlock_command::error::CommandError;
 use interlock_command::signer::chain_dir;
+use interlock_document::read_text;
 use interlock_signer::{KeyConfig, KeyProtocol, SignerConfig, Taken};
 use interlock_tls::{certificates_in, owner_of};
 use std::collections::{BTreeMap, BTreeSet};
@@ -213,7 +214,8 @@ fn read_all(directory: &Path) -> std::io::Result<BTreeMap<PathBuf, String>> {
     for entry in std::fs::read_dir(directory)? {
         let path = entry?.path();
         if chain_dir::is_chain_file(&path) {
-            found.insert(path.clone(), std::fs::read_to_string(&path).unwrap_or_default());
+            let text = read_text(&path, FILE_BYTES_MAX).unwrap_or_default();
+            found.insert(path, text.as_str().to_owned());
         }
     }
     Ok(found)
@@ -235,8 +237,8 @@ impl LocalSigner {
 
     /// The name in its certificate, which may not be installed yet.
     fn name(&self) -> Option<String> {
-        let pem = std::fs::read(self.path.parent()?.join(&self.config.tls.cert)).ok()?;
-        let certificates = certificates_in(&pem).ok()?;
+        let pem = read_text(&self.path.parent()?.join(&self.config.tls.cert), FILE_BYTES_MAX).ok()?;
+        let certificates = certificates_in(pem.as_bytes()).ok()?;
         Some(owner_of(certificates.first()?).ok()?.name)
     }
 

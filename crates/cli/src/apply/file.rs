@@ -3,7 +3,7 @@
 
 use super::signer_host::SignerHost;
 use crate::error::CliError;
-use crate::input_file;
+use crate::input_file::{self, FILE_BYTES_MAX};
 use crate::key::add::public_key;
 use crate::key::args::{ClaimFlags, ProtocolName};
 use crate::setup::{is_local, node_name};
@@ -27,9 +27,6 @@ use std::error::Error;
 use std::num::NonZeroU32;
 use std::path::Path;
 use toml::{Spanned, toml};
-
-/// As for each configuration.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

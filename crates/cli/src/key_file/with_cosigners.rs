@@ -95,7 +95,7 @@ pub(super) async fn check(args: &CheckArgs) -> Result<(), CliError> {
 
 /// The digest proves the copy, so no share must leave its offline storage.
 fn delete_old_shares(file: &Path, copy_digest: &str) -> Result<(), CliError> {
-    let share = std::fs::read(file).map_err(|error| input_file::wrong(file, &error))?;
+    let share = input_file::read_bytes(file).map_err(|error| input_file::wrong(file, &error))?;
     if !hex::encode(Sha256::digest(share)).eq_ignore_ascii_case(copy_digest) {
         let problem = format!("your copy differs from {}: copy this share again", file.display());
         return Err(CliError::new(&codes::SHARES_DO_NOT_FIT, problem));

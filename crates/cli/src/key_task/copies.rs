@@ -3,12 +3,12 @@
 //! It compares the public halves of shares, so the whole key is never in memory.
 
 use super::secrets::digest_of;
+use crate::input_file::{FILE_BYTES_MAX, read_bytes};
 use interlock_signer::{Description, PublicShare, sets_of, share_in};
 use std::path::{Path, PathBuf};
 
 /// A share is three levels below `KEY.secrets`.
 const DEPTH_MAX: usize = 5;
-const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Most further shares that are tried for a set.
 const OTHERS_MAX: usize = 16;
 
@@ -57,7 +57,7 @@ impl Copies {
         paths.retain(|path| !originals.contains(path));
 
         let read = |path: PathBuf| {
-            Some(OwnFile { digest: digest_of(&std::fs::read(&path).ok()?), share: share_in(&path), path })
+            Some(OwnFile { digest: digest_of(&read_bytes(&path).ok()?), share: share_in(&path), path })
         };
         Self(paths.into_iter().filter_map(read).collect())
     }

@@ -42,6 +42,8 @@ pub(super) enum TaskError {
         "the host of signer-{signer} is unknown: add [signer.{signer}] to the keys file, or the line 'signer-{signer} HOST' to the file 'machines'"
     )]
     NoHost { signer: String },
+    #[error(transparent)]
+    Machines(Box<CliError>),
     #[error("{host} is not the machine of signer {signer}: correct the keys file, or the file 'machines'")]
     OtherMachine { host: String, signer: String },
     #[error("the signer on {host} does not run: start it first")]

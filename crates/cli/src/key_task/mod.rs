@@ -26,7 +26,7 @@ use crate::apply::{self, chain_files};
 use crate::error::{CliError, codes};
 use crate::input_file;
 use crate::operator::{OperatorArgs, connect, read_key};
-use crate::script::{KeyAction, MACHINES_FILE, on_machine, plain_line};
+use crate::script::{KeyAction, MACHINES_FILE, machines, on_machine, plain_line};
 use clap::Args;
 use error::TaskError;
 use interlock_client::OperatorClient;
@@ -139,11 +139,13 @@ impl WantedSigner {
             return Ok(place.host.clone());
         }
 
-        let owner = format!("signer-{}", self.name);
-        let machines = std::fs::read_to_string(MACHINES_FILE).unwrap_or_default();
-        let line = machines.lines().rfind(|line| line.split_whitespace().next() == Some(&owner));
-        let host = line.and_then(|line| line.split_whitespace().nth(1));
-        host.map(str::to_owned).ok_or_else(|| TaskError::NoHost { signer: self.name.clone() })
+        let path = Path::new(MACHINES_FILE);
+        let no_host = || TaskError::NoHost { signer: self.name.clone() };
+        if !path.exists() {
+            return Err(no_host());
+        }
+        let mut hosts = machines::read(path).map_err(|error| TaskError::Machines(Box::new(error)))?;
+        hosts.remove(&format!("signer-{}", self.name)).ok_or_else(no_host)
     }
 }
 

@@ -219,7 +219,7 @@ impl Secrets {
                     format!("{error}: put your copy there; for a lost share, use --update --new-shares"),
                 )
             };
-            let ours = digest_of(&std::fs::read(&file).map_err(missing)?);
+            let ours = digest_of(&crate::input_file::read_bytes(&file).map_err(missing)?);
             if !found.is_empty() && !found.starts_with(&ours) {
                 return Err(TaskError::OtherSecret { host, path });
             }

@@ -4,6 +4,7 @@
 
 use super::{PkiError, random};
 use crate::new_files::{NewFile, create_all, create_directory};
+use interlock_document::read_text;
 use interlock_proto::Identity;
 use interlock_tls::{certificates_in, is_issued_by};
 use rcgen::{
@@ -13,6 +14,8 @@ use rcgen::{
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
 
+/// `ca.pem` grows with each revocation.
+const PEM_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// A random number follows this name. A revocation list names its CA only by the subject. During the change to a new
 /// CA, both are trusted, so their subjects must differ.
 const AUTHORITY_NAME: &str = "Interlock certificate authority";
@@ -87,7 +90,10 @@ fn set_subject_and_time(parameters: &mut CertificateParams, common_name: &str, v
 }
 
 pub(crate) fn read_authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
-    let read = |name: &str| read_file(&directory.join(name));
+    let read = |name: &str| {
+        let path = directory.join(name);
+        read_text(&path, PEM_BYTES_MAX).map_err(|source| PkiError::Read { path, source })
+    };
     let unusable = |name: &str, problem| PkiError::Authority { path: directory.join(name), problem };
     let certificate = read("ca.pem")?;
     let key = KeyPair::from_pem(&read("ca.key")?)
@@ -106,7 +112,9 @@ pub(crate) fn read_authority(directory: &Path) -> Result<Issuer<'static, KeyPair
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
-    std::fs::read_to_string(path).map_err(|source| PkiError::Read { path: path.to_owned(), source })
+    let text =
+        read_text(path, PEM_BYTES_MAX).map_err(|source| PkiError::Read { path: path.to_owned(), source })?;
+    Ok(text.as_str().to_owned())
 }
 
 pub(super) fn write_pair(dir: &Path, stem: &str, pem: &str, key: &str) -> Result<PathBuf, PkiError> {

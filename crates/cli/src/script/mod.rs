@@ -2,6 +2,7 @@
 //! failure. The commands that write them touch no validator key.
 
 mod key;
+pub(crate) mod machines;
 
 pub(crate) use key::{KeyAction, KeyScript};
 

@@ -5,7 +5,7 @@
 //! passwords.
 
 use crate::error::CliError;
-use crate::input_file::wrong;
+use crate::input_file::{FILE_BYTES_MAX, wrong};
 use crate::setup::args::{Listing, SetupArgs};
 use crate::setup::argument;
 use crate::setup::key_stores::{Backend, CosmosKey, Store, Yubihsm};
@@ -16,8 +16,6 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// Far above the size of any signer configuration.
-const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// Of the YAML files, only those of Horcrux have one of these fields.
 const HORCRUX_FIELDS: [&str; 4] = ["signMode", "thresholdMode", "chainNodes", "chain-id"];
 /// The key file of a validator node.

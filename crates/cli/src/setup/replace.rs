@@ -10,13 +10,14 @@ use super::one_machine::{Plan, Present};
 use super::{create_directory, make_directory, write};
 use crate::apply::{chain_files, file as keys_file};
 use crate::error::CliError;
-use crate::input_file::wrong;
+use crate::input_file::{FILE_BYTES_MAX, wrong};
 use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output;
 use crate::pki::{self, read_file};
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::text::word;
+use interlock_document::read_text;
 use interlock_node::{Backup, RevocationCheck, check_revocations};
 use interlock_restore::old_cluster;
 use interlock_tls::certificates_in;
@@ -132,30 +133,67 @@ async fn read_state(
 
 /// Reads the configurations in a directory, or in `/etc/interlock` of `USER@HOST`.
 pub(super) fn read_settings(like: &str) -> Result<Files, CliError> {
-    let failed = |problem: &dyn std::fmt::Display| wrong(Path::new(like), problem);
     let is_remote = like.contains('@') && !like.contains('/') && !like.starts_with('-');
-    let mut command = Command::new(if is_remote { "ssh" } else { "sh" });
-    match is_remote {
-        true => {
-            command.args([like, SUDO_IF_NEEDED, "sh -c", &format!("'cd /etc/interlock && {PRINT_SETTINGS}'")])
-        }
-        false => command.args(["-c", PRINT_SETTINGS]).current_dir(like),
-    };
-    let printed = command.stderr(Stdio::inherit()).output().map_err(|error| failed(&error))?;
-    if !printed.status.success() {
-        return Err(failed(&"cannot read its settings: give a machine that runs, or a directory"));
-    }
-    let printed = String::from_utf8_lossy(&printed.stdout);
-    let mut parts = printed.split('\0');
+    let texts = if is_remote { remote_texts(like)? } else { local_texts(Path::new(like))? };
+
     let mut files = Files::new();
-    while let Some((name, content)) = parts.next().zip(parts.next()) {
+    for (name, content) in texts {
         let chain_dir = files.get("signer.toml").map_or("", |signer| text(signer, "chain_dir"));
         let is_used =
             name.split_once('/').is_none_or(|(directory, _)| Path::new(chain_dir).ends_with(directory));
         // `apply` writes its files again from the keys file, where each signer has its own section.
         if is_used && !content.starts_with(chain_files::HEADER) {
-            files.insert(name.into(), content.parse().map_err(|_| failed(&format!("{name:?} is not TOML")))?);
+            let file =
+                content.parse().map_err(|_| wrong(Path::new(like), &format!("{name:?} is not TOML")))?;
+            files.insert(name, file);
         }
     }
     Ok(files)
+}
+
+/// The name and the text of each configuration on a machine. `signer.toml` comes before its chain files.
+fn remote_texts(login: &str) -> Result<Vec<(String, String)>, CliError> {
+    let failed = |problem: &dyn std::fmt::Display| wrong(Path::new(login), problem);
+    let printed = Command::new("ssh")
+        .args([login, SUDO_IF_NEEDED, "sh -c", &format!("'cd /etc/interlock && {PRINT_SETTINGS}'")])
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(|error| failed(&error))?;
+    if !printed.status.success() {
+        return Err(failed(&"cannot read its settings: give a machine that runs, or a directory"));
+    }
+
+    let printed = String::from_utf8_lossy(&printed.stdout);
+    let mut parts = printed.split('\0').map(str::to_owned);
+    Ok(std::iter::from_fn(|| parts.next().zip(parts.next())).collect())
+}
+
+/// The same in a directory.
+fn local_texts(directory: &Path) -> Result<Vec<(String, String)>, CliError> {
+    let mut names = vec!["node.toml".to_owned(), "signer.toml".to_owned()];
+    for inner in visible_names(directory).map_err(|error| wrong(directory, &error))? {
+        let files = visible_names(&directory.join(&inner)).unwrap_or_default();
+        names.extend(
+            files.iter().filter(|name| name.ends_with(".toml")).map(|name| format!("{inner}/{name}")),
+        );
+    }
+
+    let mut texts = Vec::new();
+    for name in names {
+        let path = directory.join(&name);
+        if path.is_file() {
+            let text = read_text(&path, FILE_BYTES_MAX).map_err(|error| wrong(&path, &error))?;
+            texts.push((name, text.as_str().to_owned()));
+        }
+    }
+    Ok(texts)
+}
+
+fn visible_names(directory: &Path) -> std::io::Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for entry in directory.read_dir()? {
+        names.insert(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.retain(|name| !name.starts_with('.'));
+    Ok(names)
 }

@@ -4,6 +4,7 @@
 
 use super::RestoreError;
 use super::layout::NewCluster;
+use crate::script::machines::is_service;
 use crate::script::on_machine;
 use crate::setup::args::SetupArgs;
 use crate::setup::like::{Files, sections, text};
@@ -113,16 +114,7 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    pub(super) fn new(machines: &str, setup: &SetupArgs) -> Self {
-        let mut listed = BTreeMap::new();
-        for mut words in machines.lines().map(str::split_whitespace) {
-            if let Some((owner, host)) = words.next().zip(words.next())
-                && is_service(owner)
-            {
-                listed.insert(owner.to_owned(), host.to_owned());
-            }
-        }
-
+    pub(super) fn new(listed: BTreeMap<String, String>, setup: &SetupArgs) -> Self {
         let mut hosts: BTreeSet<_> = listed.values().cloned().collect();
         hosts.extend(setup.guards.iter().map(|guard| guard.host.clone()));
         hosts.extend(super::args::signers(setup).map(|signer| signer.host().to_owned()));
@@ -241,10 +233,6 @@ impl Fleet {
         }
         rpcs
     }
-}
-
-fn is_service(owner: &str) -> bool {
-    owner.starts_with("node-") || owner.starts_with("signer-")
 }
 
 fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<&str, &str>) -> Option<Service> {

@@ -24,7 +24,7 @@ use crate::input_file::wrong;
 use crate::operator::{OperatorArgs, connect, operator_config};
 use crate::output;
 use crate::pki::{self, file_stem, read_file};
-use crate::script::{MACHINES_FILE, NotPlain, Script, Task, plain_line};
+use crate::script::{MACHINES_FILE, NotPlain, Script, Task, machines, plain_line};
 use args::Step;
 use fleet::{Fleet, Unit};
 use interlock_client::TlsFiles;
@@ -131,7 +131,7 @@ impl<'a> Context<'a> {
     }
 
     fn fleet(&self) -> Result<Fleet, CliError> {
-        let mut fleet = Fleet::new(&read_machines()?, self.setup);
+        let mut fleet = Fleet::new(machines::read(Path::new(MACHINES_FILE))?, self.setup);
         fleet.read(&self.in_run(""), &read_file(&self.tls.ca)?);
         Ok(fleet)
     }
@@ -169,19 +169,12 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, CliError>
     serde_json::from_str(&read_file(path)?).map_err(|error| wrong(path, &error))
 }
 
-fn read_machines() -> Result<String, CliError> {
-    std::fs::read_to_string(MACHINES_FILE).map_err(|error| {
-        let remedy = "it needs a line such as `node-1 HOST` or `signer-alpha HOST` for each guard node, signer and agent";
-        wrong(Path::new(MACHINES_FILE), &format!("{error}; {remedy}"))
-    })
-}
-
 /// Writes the script. Changes no machine and no certificate.
 pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
     require_new(&args.dir)?;
     let context = Context::read(args)?;
     args::check_setup(args, &context.issued)?;
-    read_machines()?;
+    machines::read(Path::new(MACHINES_FILE))?;
     if let Some(file) = &args.one.backup {
         let roster = crate::backup_file::open(file)?.backup.label.roster;
         output::note(&interlock_node::check_revocations(&roster, &context.tls)?.to_string());

@@ -14,8 +14,8 @@ use interlock_signer::FoundWatermark;
 
 const OLD: ClusterId = ClusterId([1; 16]);
 const NEW: ClusterId = ClusterId([2; 16]);
-const MACHINES: &str =
-    "node-1 a\r\nnode-2 b\nnode-3 c\n\nsigner-alpha a\nsigner-beta b\nsigner-beta d\nviewer-alpha e\n";
+const MACHINES: [(&str, &str); 5] =
+    [("node-1", "a"), ("node-2", "b"), ("node-3", "c"), ("signer-alpha", "a"), ("signer-beta", "d")];
 
 fn setup(options: &str) -> SetupArgs {
     let line = format!("interlock setup --dir new --restore {options}");
@@ -34,7 +34,7 @@ fn fleet(hosts: &[(&str, &str, &str)]) -> Fleet {
         std::fs::write(run.path().join(format!("settings@{host}")), printed).unwrap();
         std::fs::write(run.path().join(format!("{unit}@{host}.stop")), stop).unwrap();
     }
-    let mut fleet = Fleet::new(MACHINES, &setup(""));
+    let mut fleet = Fleet::new(MACHINES.map(|(owner, host)| (owner.into(), host.into())).into(), &setup(""));
     fleet.read(run.path(), "");
     fleet.services.iter_mut().for_each(|service| service.watermarks = Ok(vec![watermark(OLD)]));
     fleet
