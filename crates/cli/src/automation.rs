@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use crate::key::change::ChangeView;
+use crate::key::view::automation_text;
 use crate::operator::{OperatorArgs, connect, key_name, read_key_and_pause, reason};
 use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args, Subcommand};
@@ -35,16 +36,6 @@ pub(crate) struct AutomationArgs {
 }
 
 const KEYS_NAMED: usize = 10;
-
-/// Automatic failover of one key, as text: a pause of all keys and a pause of this key both count.
-pub(crate) fn text(all: Option<&str>, own: Option<&str>) -> String {
-    match (all, own) {
-        (None, None) => "runs".to_owned(),
-        (None, Some(why)) => format!("paused ({why})"),
-        (Some(why), None) => format!("paused for all keys ({why})"),
-        (Some(all), Some(own)) => format!("paused for all keys ({all}) and for this key ({own})"),
-    }
-}
 
 pub(crate) async fn run(command: &AutomationCommand) -> Result<(), CliError> {
     match command {
@@ -100,8 +91,8 @@ mod tests {
 
     #[test]
     fn both_pauses_are_told() {
-        assert_eq!(text(None, None), "runs");
-        let both = text(Some("flood"), Some("works"));
+        assert_eq!(automation_text(None, None), "runs");
+        let both = automation_text(Some("flood"), Some("works"));
         assert!(both.contains("flood") && both.contains("works"), "{both}");
     }
 }

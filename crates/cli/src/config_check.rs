@@ -3,8 +3,9 @@
 //! It creates no directory, opens no port and connects to no other machine.
 
 use crate::error::CliError;
+use crate::node;
+use crate::operator;
 use crate::output::{self, OutputFormat};
-use crate::{node, operator};
 use clap::{ArgGroup, Args, Subcommand};
 use interlock_command::signer;
 use serde::Serialize;

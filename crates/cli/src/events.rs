@@ -3,8 +3,8 @@
 //! A log index names the same entry on every node. If the node that sends the events fails, another node continues
 //! after the last event.
 
-use crate::audit::find_key;
 use crate::error::{CliError, codes};
+use crate::operator::find_key;
 use crate::operator::{OperatorArgs, connect};
 use crate::output::{self, OutputFormat};
 use clap::Args;

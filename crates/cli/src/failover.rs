@@ -2,6 +2,7 @@
 
 use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, argument, check_signers, connect, key_name, read_key, reason};
+use crate::operator::{epoch_of, holder_of};
 use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args};
 use interlock_client::{Moved, OperatorClient, OperatorError};
@@ -132,15 +133,6 @@ fn check_holder(name: &str, key: &v1::Key, expected: &str) -> Result<(), CliErro
     }
     let problem = format!("{} holds the lease of {name}, not {expected}", holder.unwrap_or("no signer"));
     Err(CliError::new(&codes::NOT_POSSIBLE, problem))
-}
-
-pub(crate) fn holder_of(key: &v1::Key) -> Option<&v1::Holder> {
-    key.lease.as_ref()?.holder.as_ref()
-}
-
-/// The lease epoch that the operator saw. The request is valid for this epoch only.
-pub(crate) fn epoch_of(key: &v1::Key) -> Result<u64, CliError> {
-    key.lease.as_ref().map(|lease| lease.epoch).ok_or_else(|| CliError::answer("the key has no lease"))
 }
 
 /// The name of the outcome in JSON.

@@ -3,8 +3,8 @@
 //! A directory gets the names of all secrets, not only those that it has now. Operators copy keys between their
 //! directories, and a name also counts in each directory below. Lines of the operator never change.
 
-use crate::new_files::sync;
-use crate::output;
+use crate::fsync::sync;
+use interlock_command::output;
 use interlock_disk::directory_of;
 use rustix::fs::{Mode, OFlags};
 use std::fs::File;

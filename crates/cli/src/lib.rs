@@ -11,6 +11,7 @@ mod audit;
 mod automation;
 mod backup;
 mod backup_file;
+mod certificates;
 mod cluster;
 mod config_check;
 mod confirm;
@@ -23,8 +24,10 @@ mod error;
 mod events;
 mod explain;
 mod failover;
+mod fsync;
 mod git_ignore;
 mod help;
+mod hosts;
 mod input_file;
 #[cfg(test)]
 mod input_file_tests;
@@ -40,6 +43,7 @@ mod operator;
 mod output;
 mod pki;
 mod plan;
+mod protocol_name;
 mod restore;
 mod script;
 #[cfg(test)]
@@ -57,6 +61,7 @@ use config_check::ConfigCommand;
 use error::CliError;
 use interlock_command::{signer, web3signer};
 use node::NodeCommand;
+use pki::args::PkiCommand;
 use std::process::ExitCode;
 use tokio::runtime::{Builder, Runtime};
 
@@ -93,6 +98,7 @@ async fn run(command: Command) -> Result<(), CliError> {
             None => setup::run(&args),
         },
         Command::Status(args) => status::run(&args).await,
+        Command::Pki(PkiCommand::Renew(args)) if args.all => certificates::renew_all(&args),
         Command::Pki(command) => pki::run(&command),
         Command::Node(command) => node::run(&command).await,
         Command::Signer(command) => Ok(signer::run(&command).await?),

@@ -1,8 +1,9 @@
 //! `interlock failover --all-from` and `--allow`: the maintenance of a signer.
 
 use crate::error::CliError;
-use crate::failover::{FailoverArgs, epoch_of, holder_of, send};
+use crate::failover::{FailoverArgs, send};
 use crate::operator::{connect, require_none_refused, wrong_argument};
+use crate::operator::{epoch_of, holder_of};
 use crate::output;
 use futures::{StreamExt as _, stream};
 use interlock_client::{OperatorClient, OperatorError};

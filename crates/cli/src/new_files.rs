@@ -3,6 +3,7 @@
 //! Use this for certificates and their keys: if one is lost, a new certificate replaces it. Only the `disk` crate
 //! writes the state that signing depends on. A file that only its owner can read is a secret, and is kept out of git.
 
+use crate::fsync::sync;
 use crate::git_ignore;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::ErrorKind::{AlreadyExists, PermissionDenied, Unsupported};
@@ -71,13 +72,6 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
 
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
     sync(&File::open(directory)?)
-}
-
-pub(crate) fn sync(file: &File) -> io::Result<()> {
-    file.sync_all()?;
-    #[cfg(test)]
-    crate::test_disk::synced(file);
-    Ok(())
 }
 
 /// The draft is beside its file or directory, so that a rename completes it. A slash at the end does not count.

@@ -9,7 +9,7 @@ use interlock_client::{
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::CommandError;
-use interlock_core::KeyName;
+use interlock_core::{KeyId, KeyName};
 use interlock_node::certificate_to_renew;
 use interlock_proto::{Identity, Role, v1};
 use serde::Deserialize;
@@ -27,6 +27,8 @@ pub struct OperatorArgs {
 
 /// How long a command looks for a leader: longer than an election takes.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// An export must also work without a quorum.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// `operator.toml`.
 #[derive(Debug, Deserialize)]
@@ -130,4 +132,29 @@ pub(crate) fn require_none_refused(refused: usize, keys: usize) -> Result<(), Cl
 /// Checks a reason for the audit trail.
 pub(crate) fn reason(text: &str) -> Result<(), CliError> {
     argument("--reason", text, interlock_core::Reason::parse(text)).map(drop)
+}
+
+pub(crate) fn holder_of(key: &v1::Key) -> Option<&v1::Holder> {
+    key.lease.as_ref()?.holder.as_ref()
+}
+
+/// The lease epoch that the operator saw. The request is valid for this epoch only.
+pub(crate) fn epoch_of(key: &v1::Key) -> Result<u64, CliError> {
+    key.lease.as_ref().map(|lease| lease.epoch).ok_or_else(|| CliError::answer("the key has no lease"))
+}
+
+/// The ID of the key in `--key`. `text` is the ID itself, or the name of the key.
+pub(crate) async fn find_key(client: &OperatorClient, text: Option<&str>) -> Result<Option<KeyId>, CliError> {
+    let Some(text) = text else { return Ok(None) };
+    Ok(Some(match hex::FromHex::from_hex(text) {
+        Ok(id) => KeyId(id),
+        Err(_) => interlock_proto::key_id(&read_key(client, text).await?.key_id)?,
+    }))
+}
+
+/// Tells the leader of an export, for the event trail.
+pub(crate) async fn note_export(client: &OperatorClient, request: v1::NoteExportRequest) {
+    if !matches!(tokio::time::timeout(NOTE_TIMEOUT, client.note_export(&request)).await, Ok(Ok(()))) {
+        output::note("no leader answers, so the event trail does not show this export");
+    }
 }

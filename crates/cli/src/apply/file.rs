@@ -3,10 +3,11 @@
 
 use super::signer_host::SignerHost;
 use crate::error::CliError;
+use crate::hosts::{is_local, node_name};
 use crate::input_file::{self, FILE_BYTES_MAX};
-use crate::key::add::public_key;
-use crate::key::args::{ClaimFlags, ProtocolName};
-use crate::setup::{is_local, node_name};
+use crate::protocol_name::ProtocolName;
+use crate::protocol_name::public_key;
+use crate::signing_history::ClaimFlags;
 use crate::signing_history::claim;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;

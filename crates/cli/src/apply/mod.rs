@@ -9,11 +9,11 @@ mod tests;
 
 use crate::confirm::ConfirmArgs;
 use crate::error::CliError;
+use crate::error::PkiError;
 use crate::input_file;
 use crate::new_files::{NewFile, replace_all};
 use crate::operator::{OperatorArgs, connect, operator_config, reason, require_none_refused};
 use crate::output::{self, OutputFormat};
-use crate::pki::PkiError;
 use crate::script::{KeyAction, KeyScript};
 use clap::Args;
 use file::{KeySection, KeysFile, WantedKey};

@@ -2,9 +2,9 @@
 
 use super::file::WantedKey;
 use crate::error::CliError;
+use crate::hosts::check_host;
+use crate::hosts::{CHAIN_DIR, any_address};
 use crate::output::{self, OutputFormat};
-use crate::setup::args::check_host;
-use crate::setup::{CHAIN_DIR, any_address};
 use interlock_client::{GuardEndpoint, host_and_port};
 use interlock_signer::{COSIGNER_PORT, SignerConfig};
 use serde::{Deserialize, Serialize};

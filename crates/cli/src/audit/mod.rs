@@ -4,11 +4,11 @@ pub(crate) mod args;
 mod report;
 
 use crate::error::CliError;
-use crate::operator::{connect, read_key};
+use crate::operator::{connect, find_key, note_export};
 use crate::output::{self, OutputFormat, table};
 use args::{AuditCommand, AuditExportArgs, AuditSourceArgs, AuditTailArgs};
 use interlock_client::OperatorClient;
-use interlock_core::{KeyId, LogPosition};
+use interlock_core::LogPosition;
 use interlock_proto::v1;
 use interlock_report::{
     BEGINNING, Destination, RecordView, Source, TrailKind, Verification, VerifyView, require_undamaged,
@@ -19,8 +19,6 @@ use std::time::Duration;
 
 /// Pause between two requests for new records.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
-/// An export must also work without a quorum.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn run(command: &AuditCommand) -> Result<(), CliError> {
     match command {
@@ -56,21 +54,6 @@ async fn tail(args: &AuditTailArgs) -> Result<(), CliError> {
         if page.end {
             tokio::time::sleep(FOLLOW_INTERVAL).await;
         }
-    }
-}
-
-/// The ID of the key in `--key`. `text` is the ID itself, or the name of the key.
-pub(crate) async fn find_key(client: &OperatorClient, text: Option<&str>) -> Result<Option<KeyId>, CliError> {
-    let Some(text) = text else { return Ok(None) };
-    Ok(Some(match hex::FromHex::from_hex(text) {
-        Ok(id) => KeyId(id),
-        Err(_) => interlock_proto::key_id(&read_key(client, text).await?.key_id)?,
-    }))
-}
-
-pub(crate) async fn note_export(client: &OperatorClient, request: v1::NoteExportRequest) {
-    if !matches!(tokio::time::timeout(NOTE_TIMEOUT, client.note_export(&request)).await, Ok(Ok(()))) {
-        output::note("no leader answers, so the event trail does not show this export");
     }
 }
 

@@ -1,8 +1,9 @@
 //! `interlock audit report`: what happened in a period, for an audit or a customer.
 
 use super::args::{AuditReportArgs, DocumentFormat};
-use super::{find_key, open};
+use super::open;
 use crate::error::CliError;
+use crate::operator::find_key;
 use crate::operator::wrong_argument;
 use crate::output;
 use interlock_client::OperatorClient;

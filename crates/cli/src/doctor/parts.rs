@@ -3,10 +3,11 @@
 use super::DoctorArgs;
 use super::finding::Finding;
 use super::machine::{Part, Process};
+use crate::agent;
 use crate::cluster::status;
 use crate::error::CliError;
+use crate::node;
 use crate::operator::{self, OperatorArgs};
-use crate::{agent, node};
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
 use interlock_command::{signer, web3signer};

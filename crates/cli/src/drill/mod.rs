@@ -5,8 +5,9 @@
 mod watch;
 
 use crate::error::{CliError, codes};
-use crate::failover::{drain_name, drain_text, epoch_of, handover_text, holder_of, send};
+use crate::failover::{drain_name, drain_text, handover_text, send};
 use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
+use crate::operator::{epoch_of, holder_of};
 use crate::output::{self, OutputFormat, cell, table};
 use clap::Args;
 use interlock_client::{Moved, OperatorClient, OperatorError};

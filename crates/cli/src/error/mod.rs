@@ -1,11 +1,12 @@
 //! The errors of all commands, with their codes and texts.
 
 pub(crate) mod classify;
+mod pki;
 pub(crate) mod start;
 
 pub(crate) use interlock_command::error::codes;
+pub(crate) use pki::PkiError;
 
-use crate::pki::PkiError;
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::OperatorError;
 use interlock_command::config::ConfigError;

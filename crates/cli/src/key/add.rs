@@ -1,13 +1,15 @@
 //! `interlock key add`: adds a key, with its signing history.
 
-use crate::apply::{self, file::WantedKey};
+use crate::apply::file::{self as keys_file, WantedKey};
 use crate::error::CliError;
-use crate::key::args::{KeyAddArgs, NewKey, OldClusterFlags, OnOff, PolicyFlags, ProtocolName};
+use crate::key::args::{KeyAddArgs, NewKey, OldClusterFlags, OnOff, PolicyFlags};
 use crate::key::change::{ChangeView, read_after};
 use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
 use crate::operator::{argument, check_signers, connect, wrong_argument, wrong_option};
 use crate::output;
+use crate::protocol_name::ProtocolName;
+use crate::protocol_name::public_key;
 use crate::signing_history::{claim, parse_root, protocol};
 use interlock_client::{Change, KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
@@ -15,31 +17,18 @@ use interlock_core::ethereum::EthereumClaim;
 use interlock_core::generic::GenericClaim;
 use interlock_core::text::word;
 use interlock_core::tezos::TezosClaim;
-use interlock_core::{ChainId, Claim, KeyName, Policy, Protocol, PublicKey};
+use interlock_core::{ChainId, Claim, KeyName, Policy, Protocol};
 use interlock_history::cometbft::LastSigned;
 use interlock_history::state_files::{StateFile, claim_of, newest};
 use interlock_history::tezos_files;
 use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, v1};
-use interlock_signer::{Validator, comet_rpc, parse_public_key};
+use interlock_signer::{Validator, comet_rpc};
 use std::path::Path;
 
-/// Bytes of a compressed BLS12-381 public key, as Ethereum writes it.
-const BLS_PUBLIC_KEY_BYTES: usize = 48;
 /// A typed height more than this far below the chain can be a mistake, so it needs a confirmation.
 const NEAR_HEIGHTS: u64 = 1_000;
 const NEVER_SIGNED: &str = "it never signed";
-
-impl ProtocolName {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Cometbft => "cometbft",
-            Self::Ethereum => "ethereum",
-            Self::Tezos => "tezos",
-            Self::Generic => "generic",
-        }
-    }
-}
 
 /// The key, and what it may have signed.
 struct Subject {
@@ -143,7 +132,7 @@ impl Addition {
 /// Fills in what the keys file of `--from` says about the key. Also returns its primary.
 fn with_keys_file(args: NewKey) -> Result<(NewKey, Option<String>), CliError> {
     let Some(path) = &args.from else { return Ok((args, None)) };
-    let key = apply::file::read(path)?.into_iter().find(|key| key.section.name == args.name);
+    let key = keys_file::read(path)?.into_iter().find(|key| key.section.name == args.name);
     let missing = || wrong_argument("--name", &args.name, format!("{} has no such key", path.display()));
     let WantedKey { section, policy, .. } = key.ok_or_else(missing)?;
     let on_off = |is_on| Some(if is_on { OnOff::On } else { OnOff::Off });
@@ -440,33 +429,6 @@ fn parse_chain(args: &NewKey) -> Result<String, CliError> {
             Ok(chain.clone())
         }
         _ => Err(wrong("--genesis-validators-root", "only for Ethereum keys; give --chain-id")),
-    }
-}
-
-/// Errors never repeat the text, because it may be a private key.
-pub(crate) fn public_key(protocol: ProtocolName, text: &str) -> Result<Vec<u8>, CliError> {
-    let wrong = |problem: String| CliError::PublicKey(problem);
-    let expected = match protocol {
-        ProtocolName::Cometbft => {
-            return parse_public_key(text)
-                .map(|key| key.as_bytes().to_vec())
-                .map_err(|error| wrong(error.to_string()));
-        }
-        ProtocolName::Ethereum => Some(BLS_PUBLIC_KEY_BYTES),
-        // Hex digits of any length were accepted before bakers could sign.
-        ProtocolName::Tezos if hex::decode(text.trim()).is_err() => {
-            let key = text.parse::<tezos::PublicKey>();
-            return key.map(|key| key.as_bytes().to_vec()).map_err(|error| wrong(error.to_string()));
-        }
-        ProtocolName::Tezos | ProtocolName::Generic => None,
-    };
-    let digits = text.trim();
-    let bytes = hex::decode(digits.strip_prefix("0x").unwrap_or(digits));
-    let bytes = bytes.map_err(|_| wrong("use hex digits, two for each byte".to_owned()))?;
-    let len = bytes.len();
-    match expected {
-        Some(expected) if expected != len => Err(wrong(format!("it has {len} bytes, not {expected}"))),
-        _ => PublicKey::new(&bytes).map(|_| bytes).map_err(|error| wrong(error.to_string())),
     }
 }
 

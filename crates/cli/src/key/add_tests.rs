@@ -1,6 +1,7 @@
 //! The arguments of `key add`, and what it tells the operator.
 
 use super::*;
+use interlock_core::PublicKey;
 
 /// Bug: with --comet-rpc, no typed height needed a confirmation, however far it was below the chain.
 #[test]

@@ -8,9 +8,10 @@ use crate::key::check_stopped::KeyCheckStoppedArgs;
 use crate::key::explain::args::KeyExplainArgs;
 use crate::operator::{OperatorArgs, key_name};
 use crate::output::OutputFormat;
+use crate::protocol_name::ProtocolName;
+use crate::signing_history::ClaimFlags;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use interlock_core::ClusterId;
-use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -82,51 +83,10 @@ pub(crate) enum KeyCommand {
     UnfreezeAll(KeyUnfreezeAllArgs),
 }
 
-/// The rules that a key's messages follow.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum ProtocolName {
-    /// Proposals, prevotes, precommits
-    #[default]
-    Cometbft,
-    /// Blocks and attestations
-    Ethereum,
-    /// Blocks, preattestations, attestations
-    Tezos,
-    /// Up to three numbers, compared in order
-    Generic,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OnOff {
     On,
     Off,
-}
-
-/// What a key may have signed. Nothing is assumed: what is not said is asked for.
-#[derive(Debug, Clone, Default, Args)]
-#[command(
-    next_help_heading = "Signing history: what the key may have signed before. Nothing up to this point will be signed"
-)]
-pub(crate) struct ClaimFlags {
-    /// CometBFT and generic keys: newest height
-    #[arg(long, value_name = "HEIGHT")]
-    pub(crate) at_height: Option<u64>,
-    /// Ethereum keys: highest slot of a block, or `none` if it never proposed one
-    #[arg(long, value_name = "SLOT")]
-    pub(crate) at_slot: Option<String>,
-    /// Ethereum keys: highest source and highest target epoch of attestations, or `none` if it never attested
-    #[arg(long, value_name = "SOURCE/TARGET")]
-    pub(crate) at_epochs: Option<String>,
-    /// Tezos keys: newest level
-    #[arg(long, value_name = "LEVEL")]
-    pub(crate) at_level: Option<u32>,
-    /// Generic keys: newest position, up to three numbers
-    #[arg(long, value_name = "A/B/C")]
-    pub(crate) at_position: Option<String>,
-    /// The key never signed anything, anywhere
-    #[arg(long)]
-    pub(crate) never_signed: bool,
 }
 
 fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {

@@ -2,13 +2,13 @@
 //! command that is based on an older record changes nothing.
 
 use crate::error::{CliError, codes};
-use crate::failover::{epoch_of, holder_of};
 use crate::key::args::{
     KeyPolicyArgs, KeyReasonArgs, KeyRemoveArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags,
 };
 use crate::key::in_set;
 use crate::key::signer_names::unknown_signers;
 use crate::operator::{check_signers, connect, read_key, reason, wrong_argument};
+use crate::operator::{epoch_of, holder_of};
 use crate::output::{self, OutputFormat};
 use interlock_client::{Change, KeyState, OperatorClient, frozen_reason};
 use interlock_core::Epoch;

@@ -1,13 +1,14 @@
 //! `interlock key import` and `export`: imports what a key signed elsewhere, and exports what it may have signed here.
 
-use crate::audit::note_export;
 use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::all::freeze::record_export;
-use crate::key::args::{ClaimFlags, ExportForm, KeyExportArgs, KeyImportArgs};
+use crate::key::args::{ExportForm, KeyExportArgs, KeyImportArgs};
 use crate::key::change::{ChangeView, read_after};
+use crate::operator::note_export;
 use crate::operator::{connect, read_key, reason};
 use crate::output;
+use crate::signing_history::ClaimFlags;
 use crate::signing_history::{KeyClaim, claim, parse_root, protocol, reach, read_interchange};
 use interlock_client::{Change, KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;

@@ -2,7 +2,6 @@
 
 use super::chain_view::ChainView;
 use super::placement_view::PlacementView;
-use crate::automation;
 use crate::error::CliError;
 use crate::key::future::future_watermark;
 use crate::output::table;
@@ -359,7 +358,7 @@ pub(crate) fn render_key(key: &KeyView) -> String {
         ("lease", key.lease_text()),
         (
             "automation",
-            automation::text(key.automation_paused_for_all.as_deref(), key.automation_paused.as_deref()),
+            automation_text(key.automation_paused_for_all.as_deref(), key.automation_paused.as_deref()),
         ),
         ("approved", key.approved_text()),
         ("floor height", key.floor_height.to_string()),
@@ -399,6 +398,16 @@ fn public_key_text(key: &KeyView) -> String {
     let bytes = BASE64.decode(&key.public_key).unwrap_or_default();
     let baker = tezos_chain::PublicKey::from_bytes(&bytes).filter(|_| key.protocol == "tezos");
     baker.map_or_else(|| key.public_key.clone(), |key| key.to_string())
+}
+
+/// Automatic failover of one key, as text: a pause of all keys and a pause of this key both count.
+pub(crate) fn automation_text(all: Option<&str>, own: Option<&str>) -> String {
+    match (all, own) {
+        (None, None) => "runs".to_owned(),
+        (None, Some(why)) => format!("paused ({why})"),
+        (Some(why), None) => format!("paused for all keys ({why})"),
+        (Some(all), Some(own)) => format!("paused for all keys ({all}) and for this key ({own})"),
+    }
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ mod shares;
 mod with_cosigners;
 
 use crate::error::CliError;
+use crate::error::PkiError;
 use crate::input_file;
 use crate::new_files::{NewFile, create_all};
 use crate::output::{self, OutputFormat};
-use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::{Args, Subcommand};

@@ -4,7 +4,8 @@
 use super::error::TaskError;
 use super::machine::Machine;
 use crate::error::CliError;
-use crate::pki::{self, PkiError};
+use crate::error::PkiError;
+use crate::pki::{self};
 use interlock_client::TlsFiles;
 use interlock_proto::{Identity, Role};
 use interlock_tls::{certificates_in, facts_of, revoked_in};

@@ -3,8 +3,8 @@
 use super::error::TaskError;
 use super::{WantedSigner, files_of};
 use crate::apply::chain_files::HEADER;
+use crate::hosts::CHAIN_DIR;
 use crate::script::on_machine;
-use crate::setup::CHAIN_DIR;
 use interlock_client::GuardEndpoint;
 use interlock_signer::{KeyConfig, KeyPlace, SignerConfig, Taken, needs_restart};
 use serde::Deserialize;

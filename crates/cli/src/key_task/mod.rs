@@ -20,9 +20,9 @@ mod signers;
 mod tests;
 mod update;
 
-use crate::apply::file::WantedKey;
+use crate::apply::chain_files;
+use crate::apply::file::{self as keys_file, WantedKey};
 use crate::apply::signer_host::SignerHost;
-use crate::apply::{self, chain_files};
 use crate::error::{CliError, codes};
 use crate::input_file;
 use crate::operator::{OperatorArgs, connect, read_key};
@@ -163,7 +163,7 @@ impl Task {
 
         if let Some(path) = &args.keys_file {
             let wrong = |problem: String| input_file::wrong(path, &problem);
-            let key = apply::file::read(path)?.into_iter().find(|key| key.section.name == args.name);
+            let key = keys_file::read(path)?.into_iter().find(|key| key.section.name == args.name);
             let key =
                 key.ok_or_else(|| wrong(format!("it has no key {:?}: put its section back", args.name)))?;
             task.chain_id.clone_from(&key.section.chain_id);

@@ -3,9 +3,11 @@
 use super::error::TaskError;
 use super::node::NodePlace;
 use crate::confirm::ConfirmArgs;
-use crate::key::args::{ClaimFlags, OldClusterFlags, PolicyFlags, ProtocolName};
+use crate::key::args::{OldClusterFlags, PolicyFlags};
 use crate::operator::OperatorArgs;
 use crate::output::OutputFormat;
+use crate::protocol_name::ProtocolName;
+use crate::signing_history::ClaimFlags;
 use clap::error::ErrorKind;
 use clap::{ArgGroup, CommandFactory as _, Parser};
 use std::num::NonZeroU32;

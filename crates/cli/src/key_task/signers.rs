@@ -9,9 +9,10 @@ use super::shell::{Word, each};
 use super::{OPERATOR, Task};
 use crate::error::CliError;
 use crate::operator::operator_config;
+use crate::output;
+use crate::pki;
 use crate::script::on_machine;
 use crate::setup::replace::LOST_AFTER_MS;
-use crate::{output, pki};
 use interlock_client::KeyState;
 use std::path::{Path, PathBuf};
 

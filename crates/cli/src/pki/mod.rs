@@ -6,72 +6,19 @@ mod renew;
 mod show;
 
 pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_authority, read_file};
-pub(crate) use renew::{issue_to, issued, revoke_serials};
+pub(crate) use renew::{issue_to, issued, renew_all, revoke_serials};
 
-use crate::error::CliError;
-use crate::new_files::NewFileError;
+use crate::error::{CliError, PkiError};
 use crate::output::{self, OutputFormat};
 use args::{PkiCommand, PkiIssueArgs};
-use interlock_command::error::codes::{self, Code};
 use interlock_core::KeyPattern;
 use interlock_core::text::word;
-use interlock_proto::{Identity, IdentityError, Role};
+use interlock_proto::{Identity, Role};
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const DAY_SECONDS: i64 = 24 * 60 * 60;
-
-#[derive(Debug, thiserror::Error)]
-pub enum PkiError {
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error("{0:?} is not a node ID: use the number in node_id of its node.toml")]
-    NodeId(String),
-    #[error("cannot read {}: {source}", path.display())]
-    Read { path: PathBuf, source: io::Error },
-    #[error("{}: not usable as a CA: {problem}", path.display())]
-    Authority { path: PathBuf, problem: &'static str },
-    #[error("{} contains no certificate {what}", directory.display())]
-    NoSuchCertificate { directory: PathBuf, what: String },
-    #[error("{}: not readable as certificates: {reason}", path.display())]
-    Unreadable { path: PathBuf, reason: String },
-    #[error("{} contains {count} CAs: revoke with the tools of the CA that issued the certificate",
-        path.display())]
-    ManyAuthorities { path: PathBuf, count: usize },
-    #[error("{} is the certificate of a CA: remove it from every ca.pem instead", path.display())]
-    IsAuthority { path: PathBuf },
-    #[error("{0:?} is not a serial number: use the hex digits that `pki show` prints")]
-    Serial(String),
-    #[error("cannot create a certificate: {0}")]
-    Make(#[from] rcgen::Error),
-    #[error("the operating system gives no random bytes: {0}")]
-    Random(String),
-    #[error("cannot create the directory {}: {source}", path.display())]
-    Directory { path: PathBuf, source: io::Error },
-    #[error(transparent)]
-    Write(#[from] NewFileError),
-}
-
-impl PkiError {
-    fn unreadable(path: &Path, reason: impl ToString) -> Self {
-        Self::Unreadable { path: path.to_owned(), reason: reason.to_string() }
-    }
-
-    pub(crate) fn code(&self) -> &'static Code {
-        match self {
-            Self::Identity(_) | Self::NodeId(_) | Self::Serial(_) => &codes::BAD_ARGUMENT,
-            Self::NoSuchCertificate { .. } | Self::IsAuthority { .. } => &codes::NO_SUCH_CERTIFICATE,
-            Self::Read { .. }
-            | Self::Authority { .. }
-            | Self::Unreadable { .. }
-            | Self::ManyAuthorities { .. } => &codes::PKI_UNUSABLE,
-            Self::Write(NewFileError::Exists { .. }) => &codes::PKI_EXISTS,
-            Self::Make(_) | Self::Random(_) | Self::Directory { .. } | Self::Write(_) => &codes::WRITE_FAILED,
-        }
-    }
-}
 
 /// The JSON answer about the certificate of a CA or an owner, as it is on the disk now. People read the notes on stderr
 /// instead. Programs rely on the JSON names. It contains the path of the private key, but never the key.
@@ -121,7 +68,6 @@ pub(crate) fn run(command: &PkiCommand) -> Result<(), CliError> {
     match command {
         PkiCommand::Init { dir, valid_days, output } => init(dir, *valid_days, *output),
         PkiCommand::Issue(args) => issue(args),
-        PkiCommand::Renew(args) if args.all => renew::renew_all(args),
         PkiCommand::Renew(args) => renew::renew(args),
         PkiCommand::Revoke(args) => renew::revoke(args),
         PkiCommand::Show { dir, cert, output } => show::show(dir.as_deref(), cert.as_deref(), *output),

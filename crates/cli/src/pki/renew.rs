@@ -5,15 +5,14 @@
 //! A new limit revokes each certificate of its owner that has another one.
 
 use crate::error::CliError;
+use crate::error::PkiError;
 use crate::new_files::{NewFile, NewFileError, create_all, replace_all};
-use crate::output;
+use crate::output::{self, OutputFormat};
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file, write_pair};
 use crate::pki::show::{all_of, certificates_of, revoked_of};
-use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity, with_limit};
-use crate::script::{Script, Task};
+use crate::pki::{DAY_SECONDS, MadeView, file_stem, parse_identity, with_limit};
 use interlock_core::KeyPattern;
-use interlock_core::text::word;
 use interlock_proto::{Identity, Role};
 use interlock_tls::{CertificateFacts, RevokedSerial, facts_of, is_issued_by, revoked_in};
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
@@ -67,8 +66,30 @@ pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
     output::show(args.output, &view, |_| String::new())
 }
 
+/// The result of `pki renew --all`.
+pub(crate) struct Renewals {
+    views: Vec<MadeView>,
+    /// The file stems of the owners that are not revoked.
+    pub(crate) valid: Vec<String>,
+}
+
+impl Renewals {
+    /// How many certificates are new.
+    pub(crate) fn count(&self) -> usize {
+        self.views.iter().filter(|view| view.made).count()
+    }
+
+    pub(crate) fn show(&self, format: OutputFormat) -> Result<(), CliError> {
+        let row = |view: &MadeView| {
+            [view.certificate.clone(), view.key.clone(), output::cell(view.copy_to.as_ref())]
+        };
+        let rows = self.views.iter().filter(|view| view.made).map(row);
+        output::show(format, &self.views, |_| output::table(["NEW CERTIFICATE", "KEY", "COPY BOTH TO"], rows))
+    }
+}
+
 /// Renews every certificate in the directory, and shows where each one belongs.
-pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
+pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<Renewals, CliError> {
     let mut views = Vec::new();
     // After a renewal, the old certificate has another file name. Only the current one counts.
     let mut owners = BTreeSet::new();
@@ -87,32 +108,7 @@ pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
         views.push(MadeView { copy_to: Some(place_of(&owner)), ..renew_one(args, &owner)? });
         valid.push(file_stem(&owner));
     }
-    let made = || views.iter().filter(|view| view.made);
-    let count = made().count();
-    output::note(&format!(
-        "renewed {count} certificate(s); the old ones are still valid; no restart is necessary"
-    ));
-    if count > 0 {
-        write_script(&args.dir, &valid)?;
-    }
-    let row =
-        |view: &MadeView| [view.certificate.clone(), view.key.clone(), output::cell(view.copy_to.as_ref())];
-    let head = ["NEW CERTIFICATE", "KEY", "COPY BOTH TO"];
-    output::show(args.output, &views, |_| output::table(head, made().map(row)))
-}
-
-/// The script names all valid owners, because an earlier renewal may not have reached its machine yet.
-fn write_script(directory: &Path, owners: &[String]) -> Result<(), CliError> {
-    let mut script = Script::default();
-    script.set_words("owners", owners);
-    let text =
-        script.render(Task::Certificates).map_err(|error| crate::input_file::wrong(directory, &error))?;
-
-    let path = directory.join("install-renewed");
-    replace_all(directory, &[NewFile { path: path.clone(), mode: 0o644, text: &text }])
-        .map_err(PkiError::from)?;
-    output::note(&format!("to copy them, run: sh {}", word(path.display())));
-    Ok(())
+    Ok(Renewals { views, valid })
 }
 
 /// Where an installation by the guide has the files of this owner.

@@ -1,10 +1,11 @@
 //! `interlock pki show`: shows the contents of certificates, and which are revoked.
 
 use crate::error::CliError;
+use crate::error::PkiError;
 use crate::output::{self, OutputFormat, table};
+use crate::pki::DAY_SECONDS;
 use crate::pki::authority::read_file;
 use crate::pki::renew::all_in;
-use crate::pki::{DAY_SECONDS, PkiError};
 use interlock_proto::Identity;
 use interlock_tls::{
     CertificateFacts, Expiry, Of, Urgency, certificates_in, facts_of, revoked_in, unix_seconds,

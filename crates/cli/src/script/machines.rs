@@ -1,8 +1,8 @@
 //! The file `machines`: the host of each certificate's owner, as lines such as `signer-alpha HOST`.
 
 use crate::error::CliError;
+use crate::hosts::check_host;
 use crate::input_file::{FILE_BYTES_MAX, wrong};
-use crate::setup::args::check_host;
 use interlock_document::read_text;
 use std::collections::BTreeMap;
 use std::path::Path;

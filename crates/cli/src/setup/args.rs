@@ -1,20 +1,17 @@
 //! Parses the arguments of `interlock setup`.
 
+use crate::hosts::check_host;
 use crate::output::OutputFormat;
 use clap::{ArgGroup, Args};
 use interlock_proto::{Identity, Role};
 use interlock_signer::Address;
-use interlock_tls::host_and_port;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::Display;
-use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 /// People type these IDs, and no cluster needs higher ones.
 const GUARD_ID_MAX: u64 = 1_000_000;
-/// The longest host name in DNS, in bytes.
-const HOST_BYTES_MAX: usize = 253;
 const REGION_BYTES_MAX: usize = interlock_core::Region::BYTES_MAX;
 
 #[derive(Debug, Args, Serialize, Deserialize)]
@@ -229,28 +226,6 @@ fn with_region(text: &str) -> Result<(&str, Option<String>), String> {
         ));
     }
     Ok((rest, Some(region.to_owned())))
-}
-
-/// Checks a host name or an address without a port. It is written between quotes into a file, so it must not contain a
-/// quote.
-pub(crate) fn check_host(host: &str) -> Result<String, String> {
-    let inner = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
-    if let Ok(address) = inner.parse::<Ipv6Addr>() {
-        // The usual form of the address, so that two spellings of one address are equal.
-        return Ok(format!("[{address}]"));
-    }
-    if inner.split_once('%').is_some_and(|(address, _)| address.parse::<Ipv6Addr>().is_ok()) {
-        return Err(format!(
-            "the host is {host:?}: an address with a zone works only on one machine; give another"
-        ));
-    }
-    if host.contains('@') {
-        return Err(format!("the host is {host:?}: leave out the user, and set `User` in ~/.ssh/config"));
-    }
-    if host.len() > HOST_BYTES_MAX || host.starts_with('-') || host_and_port(&format!("{host}:1")).is_none() {
-        return Err(format!("the host is {host:?}: give a name or an address, without a port"));
-    }
-    Ok(host.to_owned())
 }
 
 #[cfg(test)]

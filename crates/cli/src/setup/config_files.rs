@@ -2,17 +2,16 @@
 //!
 //! All values are checked arguments or quoted, so none can end a TOML string early.
 
+use crate::hosts::{CHAIN_DIR, any_address, node_name};
 use crate::setup::args::{GuardArg, KeyArg, SetupArgs, SignerArg};
 use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
 pub(super) use interlock_signer::COSIGNER_PORT;
-use std::net::Ipv4Addr;
 
 const PEER_PORT: u16 = 7400;
 const CLIENT_PORT: u16 = 7401;
 const HTTPS_PORT: u16 = 7403;
-pub(crate) const CHAIN_DIR: &str = "chains";
 /// Up to this round trip, the default timing of a guard node is right.
 const DEFAULT_TIMING_RTT_MS: u64 = 30;
 /// Up to this round trip, the default timing of a signer is right.
@@ -42,12 +41,6 @@ pub(super) fn node(own: &GuardArg, guards: &[GuardArg], cluster: ClusterId, args
         );
     }
     text + &timing(args.longest_rtt_ms)
-}
-
-/// The listen address for all interfaces of a machine. The one of IPv6 also accepts IPv4. It is used for host names
-/// too, because they may resolve to either.
-pub(crate) fn any_address(host: &str) -> &'static str {
-    if host.parse::<Ipv4Addr>().is_ok() { "0.0.0.0" } else { "[::]" }
 }
 
 /// The lines by which signers with shares of one key find each other.
@@ -103,11 +96,6 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual
         }
     }
     text
-}
-
-/// Each validator node needs its own name, even if another signer serves it.
-pub(crate) fn node_name(number: usize, signer: &str) -> String {
-    if number == 1 { format!("node-{signer}") } else { format!("node{number}-{signer}") }
 }
 
 /// Ends the section of a CometBFT key. A wait needs an RPC address that is known to work, so the operator sets it.

@@ -3,8 +3,8 @@
 //! Invariant: a setting that is not named here stays as it is. So a webhook or a timeout cannot get lost.
 
 use super::args::Listing;
-use super::config_files::{any_address, node_name};
-use super::nodes::is_local;
+use crate::hosts::is_local;
+use crate::hosts::{any_address, node_name};
 use crate::toml_file::TomlFile;
 use interlock_proto::v1;
 use std::collections::BTreeMap;

@@ -16,14 +16,12 @@ pub(crate) mod replace;
 pub(crate) mod restore;
 mod scripts;
 
-pub(crate) use config_files::{CHAIN_DIR, any_address, node_name};
-pub(crate) use nodes::is_local;
-
 use crate::error::CliError;
+use crate::error::PkiError;
 use crate::new_files::{NewFile, NewFileError, replace_all, sync_directory};
 use crate::operator::wrong_option;
 use crate::output;
-use crate::pki::{self, PkiError, file_stem, read_file};
+use crate::pki::{self, file_stem, read_file};
 use args::{GuardArg, SetupArgs, SignerArg};
 use interlock_core::ClusterId;
 use interlock_core::text::word;

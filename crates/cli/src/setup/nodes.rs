@@ -4,6 +4,7 @@
 //! fewest nodes of this chain. Invariant: the report has a row for each node of the input, and for each signer of each
 //! chain. A row has a note unless it connects a signer to an address of the input.
 
+use crate::hosts::LOCAL_HOSTS;
 use crate::setup::args::{Listing, SignerArg};
 use interlock_signer::{Address, NODES_PER_KEY_MAX};
 use serde::Serialize;
@@ -11,9 +12,6 @@ use std::collections::BTreeMap;
 
 /// The usual port at which CometBFT nodes wait for their signer.
 const USUAL_PORT: u16 = 26659;
-/// These hosts are another machine for each signer.
-const LOCAL_HOSTS: [&str; 4] = ["127.0.0.1", "localhost", "::1", "0.0.0.0"];
-
 pub(super) const MADE_UP: &str = "made up: set priv_validator_laddr of a node to it, or give --node";
 pub(super) const NO_NODE: &str = "no validator node: it helps to sign, but cannot take over";
 pub(super) const NO_KEY: &str = "not used: if it serves one of the keys, give --node CHAIN_ID=ADDRESS";
@@ -27,13 +25,6 @@ pub(super) struct Row {
     pub(super) signer: Option<String>,
     pub(super) address: Option<String>,
     pub(super) note: Option<&'static str>,
-}
-
-pub(crate) fn is_local(address: &Address) -> bool {
-    match address {
-        Address::Tcp { host, .. } | Address::Noise { host, .. } => LOCAL_HOSTS.contains(&&**host),
-        Address::Unix { .. } => true,
-    }
 }
 
 /// One validator node, however many files list it.

@@ -1,11 +1,13 @@
 //! Decides the files of one machine of an existing cluster, and which certificates end. Pure.
 
 use super::args::{GuardArg, SetupArgs, SignerArg};
-use super::config_files::{CHAIN_DIR, COSIGNER_PORT};
 use super::like::{self, Files, sections, text};
-use crate::apply::{chain_files, file::WantedKey};
+use crate::apply::chain_files;
+use crate::apply::file::WantedKey;
+use crate::hosts::CHAIN_DIR;
 use crate::pki::file_stem;
 use crate::script::{Script, Task, on_machine};
+use crate::setup::config_files::COSIGNER_PORT;
 use crate::toml_file::TomlFile;
 use interlock_client::KeyState;
 use interlock_core::{ClusterId, Protocol};

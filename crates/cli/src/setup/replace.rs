@@ -4,12 +4,13 @@
 //! copies them from the operator to the machine.
 
 use super::args::{OneMachineArgs, SetupArgs};
-use super::config_files::CHAIN_DIR;
 use super::like::{Files, text};
 use super::one_machine::{Plan, Present};
 use super::{create_directory, make_directory, write};
-use crate::apply::{chain_files, file as keys_file};
+use crate::apply::chain_files;
+use crate::apply::file as keys_file;
 use crate::error::CliError;
+use crate::hosts::CHAIN_DIR;
 use crate::input_file::{FILE_BYTES_MAX, wrong};
 use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output;

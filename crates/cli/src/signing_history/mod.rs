@@ -4,8 +4,8 @@
 
 use crate::error::CliError;
 use crate::input_file::wrong;
-use crate::key::args::ClaimFlags;
 use crate::operator::{argument, wrong_argument};
+use clap::Args;
 use hex::FromHex;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
@@ -24,6 +24,32 @@ pub(crate) const CLAIMS_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// The value for "it signed nothing".
 const NONE: &str = "none";
+
+/// What a key may have signed. Nothing is assumed: what is not said is asked for.
+#[derive(Debug, Clone, Default, Args)]
+#[command(
+    next_help_heading = "Signing history: what the key may have signed before. Nothing up to this point will be signed"
+)]
+pub(crate) struct ClaimFlags {
+    /// CometBFT and generic keys: newest height
+    #[arg(long, value_name = "HEIGHT")]
+    pub(crate) at_height: Option<u64>,
+    /// Ethereum keys: highest slot of a block, or `none` if it never proposed one
+    #[arg(long, value_name = "SLOT")]
+    pub(crate) at_slot: Option<String>,
+    /// Ethereum keys: highest source and highest target epoch of attestations, or `none` if it never attested
+    #[arg(long, value_name = "SOURCE/TARGET")]
+    pub(crate) at_epochs: Option<String>,
+    /// Tezos keys: newest level
+    #[arg(long, value_name = "LEVEL")]
+    pub(crate) at_level: Option<u32>,
+    /// Generic keys: newest position, up to three numbers
+    #[arg(long, value_name = "A/B/C")]
+    pub(crate) at_position: Option<String>,
+    /// The key never signed anything, anywhere
+    #[arg(long)]
+    pub(crate) never_signed: bool,
+}
 
 /// One line of a claims file: what one key may have signed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

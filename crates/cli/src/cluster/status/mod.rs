@@ -5,8 +5,8 @@ pub(crate) mod problems;
 mod revocations;
 
 use crate::announce::AnnouncementView;
-use crate::automation;
 use crate::error::{CliError, codes};
+use crate::key::view::automation_text;
 use crate::operator::{OperatorArgs, connect};
 use crate::output::{self, OutputFormat, cell, table};
 use interlock_client::{NodeReport, OperatorClient, OperatorError};
@@ -397,7 +397,7 @@ fn render(view: &ClusterView) -> String {
     }
     text += &format!("cluster {}, leader {leader}, term {}\n", view.cluster_id, view.term);
     if let Some(why) = view.automation.as_ref().and_then(|automation| automation.paused.as_deref()) {
-        text += &format!("automatic failover is {}\n", automation::text(Some(why), None));
+        text += &format!("automatic failover is {}\n", automation_text(Some(why), None));
     }
     text.push('\n');
     let nodes = view.nodes.iter().map(|node| {

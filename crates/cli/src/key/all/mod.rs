@@ -353,7 +353,7 @@ pub(crate) async fn export_all(operator: &OperatorArgs, network: &NetworkArgs) -
     let records = keys.iter().map(record).collect::<Result<Vec<_>, _>>()?;
     let records = records.iter().map(|(key, record)| (key, record));
     freeze::record_export(&client, &keys).await?;
-    crate::audit::note_export(&client, v1::NoteExportRequest { of_histories: true, key_id: None }).await;
+    crate::operator::note_export(&client, v1::NoteExportRequest { of_histories: true, key_id: None }).await;
     output::data(&(Interchange::of_records(network.root()?, records).to_json() + "\n"))
 }
 
