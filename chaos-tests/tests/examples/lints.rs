@@ -45,7 +45,7 @@ fn scripts_are_linted() {
     if has_or_skip(&["shellcheck"]) {
         output_in("", Command::new("shellcheck").args(["curl/sign", "local-cluster"]));
         let scripts = ["common.sh", "cluster.sh", "machine.sh", "key.sh", "certificates.sh", "restore.sh"];
-        output_in("../crates/cli/src/script", Command::new("shellcheck").args(scripts));
+        output_in("../crates/cli/src/fleet/script", Command::new("shellcheck").args(scripts));
         output_in("../chaos-tests/testkit/src/cometbft", Command::new("shellcheck").arg("genesis.sh"));
     }
 }

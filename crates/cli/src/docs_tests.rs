@@ -2,7 +2,7 @@
 //!
 //! Only the arguments are parsed. `chaos-tests/tests/docs` runs the commands.
 
-use crate::args::Cli;
+use crate::program::args::Cli;
 use clap::Parser as _;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! The promise for the files of operators: a file as people save or edit it gives the result of the clean file, or an
 //! error that names the cause.
 
-use crate::error::CliError;
+use crate::base::error::CliError;
+use crate::commands::restore::flags::FloorFlags;
+use crate::fleet::setup::tests::configurations_from;
 use crate::operator::OperatorConfig;
-use crate::restore::flags::FloorFlags;
-use crate::setup::tests::configurations_from;
-use crate::signing_history::read_interchange;
+use crate::operator::signing_history::read_interchange;
 use interlock_command::config::ConfigFile;
 use interlock_core::{ClusterId, State};
 use interlock_history::state_files::{StateFile, newest};
