@@ -1,4 +1,4 @@
-//! The order of the folders in the two largest crates. A folder imports only folders of earlier layers, so that a
+//! The order of the folders in the largest crates. A folder imports only folders of earlier layers, so that a
 //! reader can start with the first layer.
 //!
 //! Tests may import anything. A file directly in `src` counts as a folder.
@@ -9,11 +9,12 @@ use super::{Problem, SourceFile, mask};
 
 /// The folders of one crate, lowest layer first. Folders in one layer must not import each other.
 struct Order {
+    /// `src/` of a crate, or one folder in it.
     source: &'static str,
     layers: &'static [&'static [&'static str]],
 }
 
-const ORDERS: [Order; 2] = [
+const ORDERS: [Order; 5] = [
     Order {
         source: "crates/node/src/",
         layers: &[
@@ -41,6 +42,22 @@ const ORDERS: [Order; 2] = [
             &["doctor"],
         ],
     },
+    Order {
+        source: "crates/cli/src/",
+        layers: &[&["base"], &["operator"], &["commands"], &["fleet"], &["program"]],
+    },
+    Order {
+        source: "crates/cli/src/commands/",
+        layers: &[
+            &["announce", "audit", "events", "explain", "failover", "key", "key_file", "pki", "restore"],
+            &["agent", "automation", "backup", "cluster", "drill", "node"],
+            &["bench_args", "chaos_args", "config_check", "demo", "doctor", "plan", "status"],
+        ],
+    },
+    Order {
+        source: "crates/cli/src/fleet/",
+        layers: &[&["script"], &["certificates", "setup"], &["key_task"], &["apply"]],
+    },
 ];
 
 /// This page shows the same order.
@@ -56,11 +73,17 @@ impl Order {
         self.layers.iter().position(|layer| layer.contains(&folder))
     }
 
+    /// The start of each Rust path to one of these folders.
+    fn module(&self) -> String {
+        let inside = self.source.rsplit("src/").next().unwrap_or_default();
+        format!("crate::{}", inside.replace('/', "::"))
+    }
+
     fn check(&self, files: &[SourceFile]) -> Vec<Problem> {
         let mut problems = Vec::new();
         let mut found = BTreeSet::new();
         for file in files {
-            let Some(path) = file.path.strip_prefix(self.source).filter(|path| is_product(path)) else {
+            let Some(path) = file.path.strip_prefix(self.source).filter(|path| is_in_folder(path)) else {
                 continue;
             };
             let folder = path.split(['/', '.']).next().unwrap_or_default();
@@ -70,7 +93,7 @@ impl Order {
                 continue;
             };
             found.insert(folder);
-            for (line, import) in imports(path, &file.text) {
+            for (line, import) in imports(&self.module(), path, &file.text) {
                 let is_lower = self.layer(&import).is_some_and(|other| other < layer);
                 if !is_lower && import != folder {
                     let message = format!("{folder} may not import {import}: {}", self.allowed(layer));
@@ -106,19 +129,24 @@ impl Order {
     }
 }
 
+/// The root of the folders and the programs are above all folders.
+fn is_in_folder(path: &str) -> bool {
+    is_product(path) && !["mod.rs", "main.rs"].contains(&path) && !path.starts_with("bin/")
+}
+
 /// Whether a file, with its path relative to `src`, is neither the root of its crate nor a test.
 pub(super) fn is_product(path: &str) -> bool {
     let is_test = |part: &str| part == "testing" || part.starts_with("test") || part.ends_with("_tests");
     path != "lib.rs" && !path.split(['/', '.']).any(is_test)
 }
 
-/// The folders that a file imports, with the line numbers. `path` is relative to `src`.
-fn imports(path: &str, text: &str) -> Vec<(usize, String)> {
+/// The folders that a file imports, with the line numbers. `path` is relative to the directory of `module`.
+fn imports(module: &str, path: &str, text: &str) -> Vec<(usize, String)> {
     let masked = mask(text);
     let product = masked.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
     let depth = path.trim_end_matches("/mod.rs").split('/').count();
     let mut found = Vec::new();
-    for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+    for root in [module.to_owned(), "super::".repeat(depth)] {
         for (at, _) in product.match_indices(&root) {
             let is_longer = product[..at].ends_with(|before: char| before.is_alphanumeric() || before == ':');
             if !is_longer {
@@ -201,6 +229,20 @@ mod tests {
         ] {
             assert_eq!(found(path, text), [""; 0], "{path}: {text}");
         }
+    }
+
+    #[test]
+    fn the_folders_of_a_folder_have_their_own_order() {
+        let order = Order { source: "src/inner/", ..ORDER };
+        let found = |text: &str| {
+            let files = ["low.rs", "other.rs", "high.rs", "mod.rs"]
+                .map(|name| SourceFile { path: format!("src/inner/{name}"), text: text.to_owned() });
+            order.check(&files).len()
+        };
+        assert_eq!(
+            ["use crate::inner::high::a;", "use super::high::a;", "use crate::high::a;"].map(found),
+            [2, 2, 0]
+        );
     }
 
     #[test]
