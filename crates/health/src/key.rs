@@ -12,7 +12,6 @@ use crate::sight::{Course, Sight};
 use crate::signers::{
     SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, explain_announced, limit_absence,
 };
-use interlock_core::book::RULES_WITH_BAKERS;
 use interlock_core::text::word;
 use interlock_core::witness::Standing;
 use interlock_core::{KeyId, KeyRecord, KeyState, Policy, Position, Protocol, Rule};
@@ -52,8 +51,6 @@ pub struct KeyFacts<'a> {
     /// A key of another protocol with the same public key and chain ID.
     pub duplicate: Option<&'a KeyRecord>,
     pub viewpoint: Viewpoint,
-    /// The rule version in force.
-    pub rules: u32,
     /// Automatic failover is paused for all keys.
     pub is_all_paused: bool,
     pub holder: Option<SignerFacts<'a>>,
@@ -436,11 +433,7 @@ fn assess_defaults(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
     let is_old =
         record.chain.protocol() == Protocol::Tezos && max_jump_heights == Policy::default().max_jump_heights;
     is_old.then(|| {
-        let can_share = !shared && window_heights == 0 && facts.rules >= RULES_WITH_BAKERS;
-        let with_sharing = Policy { shared: true, ..record.policy };
-        let mut signers = facts.holder.iter().chain(facts.others);
-        let is_supported = signers.all(|signer| signer.supports(record, with_sharing) == Some(true));
-        let share = if can_share && is_supported { " --shared on" } else { "" };
+        let share = if !shared && window_heights == 0 { " --shared on" } else { "" };
 
         let text = format!(
             "a pause of {max_jump_heights} levels stops it: run `interlock key policy {} --max-jump {}{share} --reason TEXT`",

@@ -32,7 +32,6 @@ mod shares;
 mod sight;
 mod signers;
 mod slow;
-mod support;
 pub mod times;
 pub mod uptime;
 
@@ -59,4 +58,3 @@ pub use rhythm::LOOK_EVERY;
 pub use sight::Sight;
 pub use signers::{Link, SignerFacts};
 pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, allowed_wait, stall_after};
-pub use support::{Feature, Release};

@@ -161,7 +161,7 @@ impl Problem {
         self.severity == Severity::Critical && self.kind.stops_signing()
     }
 
-    /// Advice must stay out of each list of problems: older commands fail for any entry there.
+    /// Advice must stay out of each list of problems: commands and scripts fail for any entry there.
     pub fn is_advice(&self) -> bool {
         self.severity == Severity::Advice
     }

@@ -4,8 +4,7 @@ use crate::key::{KeyFacts, Viewpoint};
 use crate::kind::Kind;
 use crate::problem::{Problem, Severity, Subject};
 use crate::report::{Fault, KeyReport};
-use crate::support::{Feature, Release};
-use interlock_core::{KeyRecord, Policy, SignerId};
+use interlock_core::SignerId;
 use std::time::Duration;
 
 /// One signer of a key, as a guard node sees it.
@@ -22,8 +21,6 @@ pub struct SignerFacts<'a> {
     /// See [`crate::SignerReport::client_asks`].
     pub client_asks: Option<bool>,
     pub report: Option<&'a KeyReport>,
-    /// `None`: unknown.
-    pub release: Option<Release>,
 }
 
 /// The session of a signer with this guard node. Each duration says for how long the state has lasted.
@@ -58,27 +55,10 @@ impl SignerFacts<'_> {
         self.report.is_some_and(|report| report.is_cosigner_only)
     }
 
-    /// Whether its release can sign with the key under this policy. `None`: its release is unknown.
-    pub(crate) fn supports(&self, record: &KeyRecord, policy: Policy) -> Option<bool> {
-        let release = self.release?;
-        Some(
-            Feature::of_key(&record.chain, &record.public_key, policy)
-                .all(|feature| release.supports(feature)),
-        )
-    }
-
-    /// Such a signer can report that it is healthy, but signs nothing.
-    fn is_too_old(&self, record: &KeyRecord) -> bool {
-        self.supports(record, record.policy) == Some(false)
-    }
-
     /// Why it cannot use the key. `None`: it can, or it is not connected.
     fn fault(&self, facts: &KeyFacts<'_>) -> Option<&'static str> {
         let is_split = self.report.is_some_and(|report| report.shares.is_some());
         Some(match (self.link, self.report.and_then(|report| report.fault)) {
-            _ if self.is_connected() && self.is_too_old(facts.record) => {
-                "its release is too old for this key: upgrade it"
-            }
             (Link::WithoutKey, _) => "none of its connected processes has this key",
             (Link::None | Link::Closed(_) | Link::Returning | Link::Silent(_), _)
             | (Link::Open { is_fit: true, .. }, _) => return None,
@@ -163,7 +143,7 @@ pub(crate) fn assess_reserve(facts: &KeyFacts<'_>, key: &Subject) -> Option<Prob
         return None;
     }
 
-    let ready = standbys.clone().filter(|signer| signer.is_ready && !signer.is_too_old(facts.record)).count();
+    let ready = standbys.clone().filter(|signer| signer.is_ready).count();
     let is_shared = facts.record.policy.shared;
     let is_expected = standbys.count() > usize::from(facts.holder.is_none()) && !facts.has_no_duties();
     let (severity, kind, who) = match ready {

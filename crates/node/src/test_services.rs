@@ -12,7 +12,8 @@ use crate::data::DiskProbe;
 use crate::placement::testing::{CLUSTER, add_key, command, raise_rules, reason};
 use crate::sessions::KeyReport;
 use crate::test_nodes::eventually;
-use interlock_core::book::RULES_NEWEST;
+use interlock_core::book::{RULES_NEWEST, Sources};
+use interlock_core::events::Note;
 use interlock_core::{Action, ClusterId, Command, Holder, KeyId, KeyRecord, Policy, State};
 use interlock_disk::SimDisk;
 use interlock_proto::{Identity, Role};
@@ -58,10 +59,16 @@ impl LoneNode {
         node
     }
 
-    /// The leader of a cluster that continues another one without keys.
+    /// The leader of a cluster that continues another one without keys. Its signers have enrolled.
     pub(crate) async fn restored() -> Self {
-        let state = State::genesis(ClusterId([9; 16])).restored_as(CLUSTER, &reason("lost"));
-        Self::of(store(Some(&state)), None).await.elected().await
+        let state = State::genesis(ClusterId([9; 16])).restored(CLUSTER, &reason("lost"), Sources::default());
+        let node = Self::of(store(Some(&state)), None).await.elected().await;
+        for signer in ["alpha", "beta"] {
+            let enrolled =
+                Action::Report { signer: signer.parse().unwrap(), claim: None, clusters: Vec::new() };
+            node.apply(KeyId::of_cluster(CLUSTER), enrolled).await;
+        }
+        node
     }
 
     /// A node that has applied the same as this one, but is not the leader and knows none.
@@ -116,6 +123,17 @@ impl LoneNode {
         }
         eventually("a leader", async || self.linearizable().await.ok()).await;
         self
+    }
+
+    /// Two rounds of the recorder: one writes to the log, and one sees that.
+    pub(crate) async fn log_alarms(&self) {
+        for _ in 0..2 {
+            let logged: Vec<_> = self
+                .state
+                .read(|it| it.state.trail().iter().flat_map(|it| it.alarms.values().cloned()).collect());
+            let records = self.health.alarms.unlogged(&logged).into_iter();
+            self.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
+        }
     }
 
     /// New connections to peers.

@@ -81,7 +81,7 @@ pub struct IntroduceRequest {
 pub struct IntroduceResponse {
     #[prost(message, optional, tag = "1")]
     pub presence: ::core::option::Option<Presence>,
-    /// One for each probe, in the same order. A release that does not know probes sends none.
+    /// One for each probe, in the same order.
     #[prost(message, repeated, tag = "2")]
     pub results: ::prost::alloc::vec::Vec<ProbeResult>,
 }
@@ -161,9 +161,6 @@ pub struct AppendResponse {
     /// No signer waits for approvals at this follower. Their syncs and commits need no message of their own.
     #[prost(bool, tag = "8")]
     pub approvals_can_wait: bool,
-    /// The requests of this stream may use `sender_flushed`.
-    #[prost(bool, tag = "9")]
-    pub remembers_sender: bool,
     #[prost(oneof = "append_response::Outcome", tags = "1, 2, 3, 4")]
     pub outcome: ::core::option::Option<append_response::Outcome>,
 }
@@ -278,9 +275,6 @@ pub struct ChainAnswer {
     pub chain: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, optional, tag = "2")]
     pub presence: ::core::option::Option<Presence>,
-    /// Absent when the answering node does not lead, or the log has the alarms. Whoever leads next finds out which of them are over.
-    #[prost(message, optional, tag = "3")]
-    pub alarms: ::core::option::Option<LeaderAlarms>,
     /// Why the disk probe of the answering node fails.
     #[prost(string, optional, tag = "4")]
     pub disk_error: ::core::option::Option<::prost::alloc::string::String>,
@@ -317,25 +311,6 @@ pub struct EventPageResponse {
     /// Pages for which the answering node has not asked its own peers yet.
     #[prost(uint64, tag = "3")]
     pub pages_behind: u64,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LeaderAlarms {
-    #[prost(message, repeated, tag = "1")]
-    pub alarms: ::prost::alloc::vec::Vec<LeaderAlarm>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LeaderAlarm {
-    #[prost(bytes = "vec", tag = "1")]
-    pub key_id: ::prost::alloc::vec::Vec<u8>,
-    /// As events name it, such as "no_candidate".
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// By the clock of the node that raised it, ms since 1970.
-    #[prost(uint64, optional, tag = "3")]
-    pub raised_at_ms: ::core::option::Option<u64>,
-    /// All of it, in the encoding of the event trail. Empty: from an older release.
-    #[prost(bytes = "vec", tag = "4")]
-    pub record: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
@@ -401,7 +376,7 @@ pub struct RegionResponse {
     pub region: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub presence: ::core::option::Option<Presence>,
-    /// For how many keys the asked node hears somebody who could sign. Absent: of a release that does not count them.
+    /// For how many keys the asked node hears somebody who could sign. Always present, also if it is zero.
     #[prost(uint64, optional, tag = "3")]
     pub heard_keys: ::core::option::Option<u64>,
     /// How many of these keys have an identity lease.
@@ -709,7 +684,7 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("interlock.raft.v1.Raft", "CompareChain"));
             self.inner.unary(req, path, codec).await
         }
-        /// Which rules the asked node knows: asked of every voter before the rules are raised.
+        /// Which rules the asked node knows: asked of each new process, and of every voter before the rules are raised.
         pub async fn known_rules(
             &mut self,
             request: impl tonic::IntoRequest<super::KnownRulesRequest>,
@@ -882,7 +857,7 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::ChainQuestion>,
         ) -> std::result::Result<tonic::Response<super::ChainAnswer>, tonic::Status>;
-        /// Which rules the asked node knows: asked of every voter before the rules are raised.
+        /// Which rules the asked node knows: asked of each new process, and of every voter before the rules are raised.
         async fn known_rules(
             &self,
             request: tonic::Request<super::KnownRulesRequest>,

@@ -246,8 +246,7 @@ pub struct Key {
     /// All registered signers use the key at the same time: it has no lease.
     #[prost(bool, tag = "34")]
     pub shared: bool,
-    /// Why a quarantined key is frozen too: it stays frozen when its quarantine is lifted. Absent: it is not frozen, or
-    /// the node is of a release that does not say.
+    /// Why a quarantined key is frozen too: it stays frozen when its quarantine is lifted. Absent: it is not frozen.
     #[prost(string, optional, tag = "35")]
     pub also_frozen: ::core::option::Option<::prost::alloc::string::String>,
     /// What the signers say about their shares. The key is split if there are at least two.
@@ -320,7 +319,6 @@ pub struct KeyCondition {
     /// What is wrong, the worst first; empty: nothing.
     #[prost(message, repeated, tag = "1")]
     pub troubles: ::prost::alloc::vec::Vec<KeyTrouble>,
-    /// Absent: a release that does not say.
     #[prost(message, optional, tag = "2")]
     pub activity: ::core::option::Option<KeyActivity>,
 }
@@ -369,7 +367,7 @@ pub struct ChainActivity {
     pub foreign: u32,
     #[prost(uint64, optional, tag = "6")]
     pub newest_height: ::core::option::Option<u64>,
-    /// What the signature of a copy causes: "freeze" or "alarm". Absent: no witness reads the chain, or an older release.
+    /// What the signature of a copy causes: "freeze" or "alarm". Absent: no witness reads the chain.
     #[prost(string, optional, tag = "7")]
     pub on_foreign: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "8")]
@@ -707,7 +705,7 @@ pub mod policy {
         #[prost(uint32, tag = "5")]
         LeaseTtlMs(u32),
         /// None: all registered signers use the key at the same time, and each payload is approved for whoever asks. Ethereum
-        /// and generic keys only, from rule version 5 on.
+        /// and generic keys only.
         #[prost(message, tag = "6")]
         Shared(super::Nothing),
     }
@@ -853,7 +851,7 @@ pub struct Heartbeat {
     /// keys, later ones those that changed; all of them now and then does no harm.
     #[prost(message, repeated, tag = "2")]
     pub keys: ::prost::alloc::vec::Vec<KeyHealth>,
-    /// When the certificate that the signer uses now ends, in seconds since 1970. Absent: a release that does not say.
+    /// When the certificate that the signer uses now ends, in seconds since 1970. Absent: the caller does not say.
     #[prost(int64, optional, tag = "3")]
     pub certificate_expires_at: ::core::option::Option<i64>,
     /// When the first token for a key store ends that an operator must replace, in seconds since 1970. Absent: there is none.
@@ -899,7 +897,7 @@ pub struct SignerReport {
     /// Only keys with something to report, at most 1000.
     #[prost(message, repeated, tag = "3")]
     pub keys: ::prost::alloc::vec::Vec<KeyDetails>,
-    /// The release of Interlock. Absent: it does not say.
+    /// The release of Interlock. One before 0.4.0 ends the session. Programs of others leave it out.
     #[prost(string, optional, tag = "4")]
     pub version: ::core::option::Option<::prost::alloc::string::String>,
     /// What an operator should do before the next fork of Ethereum, for people.
@@ -977,7 +975,7 @@ pub struct Refusals {
     /// One line for people.
     #[prost(string, tag = "4")]
     pub text: ::prost::alloc::string::String,
-    /// The number of the rule in `text`. Absent: no rule refused, or a release that does not say.
+    /// The number of the rule in `text`. Absent: no rule refused, or the caller does not say.
     #[prost(uint32, optional, tag = "5")]
     pub rule: ::core::option::Option<u32>,
 }
@@ -1157,7 +1155,7 @@ pub struct KeyUpdate {
     #[prost(message, optional, tag = "4")]
     pub approved: ::core::option::Option<CometbftPosition>,
     /// What was approved there, and the timestamp of the first approval. A signer gives a share of a split key only for
-    /// this. Absent: a position that was imported without a payload, or a release that does not say.
+    /// this. Absent: a position that was imported without a payload.
     #[prost(bytes = "vec", optional, tag = "12")]
     pub approved_payload: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, optional, tag = "13")]
@@ -1262,7 +1260,7 @@ pub struct ApproveItem {
     pub epoch: u64,
     #[prost(message, optional, tag = "3")]
     pub intent: ::core::option::Option<Intent>,
-    /// Further keys that the same is asked for. Only under epoch zero, from rule version 5 on.
+    /// Further keys that the same is asked for. Only under epoch zero.
     #[prost(bytes = "vec", repeated, tag = "4")]
     pub further_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
@@ -1592,7 +1590,7 @@ pub struct ChainReport {
     /// By rising height, at most 1000. The caller repeats a block until a call with `record` has succeeded.
     #[prost(message, repeated, tag = "4")]
     pub blocks: ::prost::alloc::vec::Vec<SeenBlock>,
-    /// Put the blocks into the audit trail. Before rule version 7, they are dropped.
+    /// Put the blocks into the audit trail.
     #[prost(bool, tag = "5")]
     pub record: bool,
     /// The newest height that a node has, and the standing of the validator there.
@@ -1694,7 +1692,7 @@ pub struct LiveReport {
     #[prost(bool, tag = "4")]
     pub freeze: bool,
 }
-/// The standings of Ethereum validators. Before rule version 9, they are not stored.
+/// The standings of Ethereum validators.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StandingReport {
     /// At most 1000. Keys that the caller is not registered for are ignored.
@@ -1751,7 +1749,7 @@ pub struct WitnessResponse {
     pub active: bool,
     #[prost(bool, tag = "3")]
     pub starting: bool,
-    /// The `readable` heights that the event trail lacks, in rising order. At most 64; none before rule version 9.
+    /// The `readable` heights that the event trail lacks, in rising order. At most 64.
     #[prost(message, repeated, tag = "4")]
     pub gaps: ::prost::alloc::vec::Vec<Heights>,
     /// For a StandingReport: the cluster records an EpochReport.
@@ -2322,7 +2320,7 @@ pub mod guard_client {
             req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Report"));
             self.inner.unary(req, path, codec).await
         }
-        /// Says which share of a CometBFT key the caller has, and reads the key. Before rule version 7, it only reads. Asking
+        /// Says which share of a CometBFT key the caller has, and reads the key. Asking
         /// again is harmless.
         pub async fn set_share(
             &mut self,
@@ -2471,7 +2469,7 @@ pub mod guard_server {
             &self,
             request: tonic::Request<super::ReportRequest>,
         ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
-        /// Says which share of a CometBFT key the caller has, and reads the key. Before rule version 7, it only reads. Asking
+        /// Says which share of a CometBFT key the caller has, and reads the key. Asking
         /// again is harmless.
         async fn set_share(
             &self,
@@ -3130,8 +3128,7 @@ pub mod guard_server {
 pub struct AddKeyRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// "cometbft", "ethereum", "tezos" or "generic". With testnet_run, "cometbft-testnet": an older guard node refuses that,
-    /// instead of adding the key without its run.
+    /// "cometbft", "ethereum", "tezos" or "generic". With testnet_run, "cometbft-testnet".
     #[prost(string, tag = "2")]
     pub protocol: ::prost::alloc::string::String,
     /// For Ethereum: the genesis validators root, 64 hex digits.
@@ -3155,7 +3152,7 @@ pub struct AddKeyRequest {
     /// Makes the key's lease an identity lease.
     #[prost(uint32, optional, tag = "30")]
     pub lease_ttl_ms: ::core::option::Option<u32>,
-    /// What RemovedVersions said of this key. From rule version 5 on, a removed key is added again only with it, so that a
+    /// What RemovedVersions said of this key. A removed key is added again only with it, so that a
     /// late copy of an earlier request does not bring the key back.
     #[prost(uint64, optional, tag = "31")]
     pub removed_version: ::core::option::Option<u64>,
@@ -3171,7 +3168,7 @@ pub struct AddKeyRequest {
     /// only after each signer of the key has reported.
     #[prost(bytes = "vec", optional, tag = "34")]
     pub cluster_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
-    /// All signers use the key at the same time, without a lease. Guard nodes of release 0.1.0 ignore this.
+    /// All signers use the key at the same time, without a lease.
     #[prost(bool, tag = "35")]
     pub shared: bool,
     /// See Key.testnet_run.
@@ -3201,7 +3198,7 @@ pub struct AddKeysRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "1")]
     pub keys: ::prost::alloc::vec::Vec<AddKeyRequest>,
-    /// All registered signers use these keys at the same time: they have no lease. From rule version 5 on.
+    /// All registered signers use these keys at the same time: they have no lease.
     #[prost(bool, tag = "2")]
     pub shared: bool,
 }
@@ -3484,7 +3481,7 @@ pub struct NodeStatusResponse {
     #[prost(string, tag = "21")]
     pub region: ::prost::alloc::string::String,
     /// Its peers have looked at its data and it takes part in consensus. A node that has just started does not for up to a
-    /// second after a majority has answered it: stop no other node before. Absent: a release that does not say.
+    /// second after a majority has answered it: stop no other node before.
     #[prost(bool, optional, tag = "31")]
     pub admitted: ::core::option::Option<bool>,
     /// The certificates that the node uses.
@@ -3494,19 +3491,19 @@ pub struct NodeStatusResponse {
     #[prost(string, tag = "41")]
     pub certificate_problem: ::prost::alloc::string::String,
     /// Whether `leader` was heard of lately: by the leader itself, from a majority of voters; by the others, from the
-    /// leader. `leader` alone names the last one that was known, also when it is dead. Absent: a release that does not say.
+    /// leader. `leader` alone names the last one that was known, also when it is dead.
     #[prost(bool, optional, tag = "42")]
     pub leader_heard: ::core::option::Option<bool>,
     /// Registered signers without a session, as this node hears them.
     #[prost(message, repeated, tag = "43")]
     pub disconnected_signers: ::prost::alloc::vec::Vec<DisconnectedSigner>,
-    /// One for each CA that the node trusts, also if that CA revoked nothing. Empty: a release that does not say.
+    /// One for each CA that the node trusts, also if that CA revoked nothing.
     #[prost(message, repeated, tag = "50")]
     pub revocation_lists: ::prost::alloc::vec::Vec<RevocationList>,
-    /// Only on request. Absent then: a release that does not say.
+    /// Only on request.
     #[prost(message, optional, tag = "51")]
     pub health: ::core::option::Option<Health>,
-    /// The release of Interlock, and the rule version in force. Absent: a release that does not say.
+    /// The release of Interlock, and the rule version in force.
     #[prost(string, optional, tag = "52")]
     pub version: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint32, optional, tag = "53")]
@@ -3641,7 +3638,7 @@ pub struct AuditStatus {
     /// The time of the oldest record, in ms since 1970. Absent: unknown.
     #[prost(uint64, optional, tag = "5")]
     pub first_at_ms: ::core::option::Option<u64>,
-    /// This node has all events from this time on. Absent: unknown, or the rule version is below 8.
+    /// This node has all events from this time on. Absent: unknown.
     #[prost(uint64, optional, tag = "6")]
     pub events_from_ms: ::core::option::Option<u64>,
 }
@@ -3667,8 +3664,7 @@ pub struct AuditRecord {
     /// In ms since 1970, by the clock of the leader. Before rule version 8: when the answering node applied it.
     #[prost(uint64, optional, tag = "9")]
     pub applied_at_ms: ::core::option::Option<u64>,
-    /// The whole record in the encoding of the trail. In a page, the chain can be checked from it. Nodes of earlier releases
-    /// leave it out of the newest records.
+    /// The whole record in the encoding of the trail. In a page, the chain can be checked from it.
     #[prost(bytes = "vec", tag = "10")]
     pub encoded: ::prost::alloc::vec::Vec<u8>,
     /// In a page: the chain before it, where the node wrote it down; elsewhere it is that of the record before.
@@ -3681,7 +3677,7 @@ pub struct SetPolicyRequest {
     pub key_id: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
     pub expected_version: u64,
-    /// All settings, as they shall be. A shared key stays shared when this says sign_path: older clients know no other.
+    /// All settings, as they shall be. A shared key stays shared when this says sign_path, unless `unshare` is set.
     #[prost(message, optional, tag = "3")]
     pub policy: ::core::option::Option<Policy>,
     #[prost(string, tag = "4")]
@@ -3750,7 +3746,7 @@ pub struct LiftQuarantineRequest {
     #[prost(string, repeated, tag = "5")]
     pub lost_signers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The restored cluster that these statements are for; any other refuses them. Required with lost_signers.
-    /// Without it, a lift that lacks only reports is stored, and takes effect with the last one (rule version 8).
+    /// Without it, a lift that lacks only reports is stored, and takes effect with the last one.
     #[prost(bytes = "vec", optional, tag = "6")]
     pub cluster_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
@@ -3783,7 +3779,7 @@ pub mod set_automation_request {
         KeyId(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "2")]
         All(super::Nothing),
-        /// A pause puts this signer into maintenance: it gets no lease, except by force. Needs rule version 7.
+        /// A pause puts this signer into maintenance: it gets no lease, except by force.
         #[prost(string, tag = "7")]
         Signer(::prost::alloc::string::String),
     }
@@ -3903,7 +3899,7 @@ pub struct NoteExportRequest {
 pub struct NoteExportResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaveBackupRequest {
-    /// Leave out the full pages of the event trail, which EventTrail gives, and make no event. An older node ignores this.
+    /// Leave out the full pages of the event trail, which EventTrail gives, and make no event.
     #[prost(bool, tag = "1")]
     pub state_only: bool,
 }
@@ -4624,7 +4620,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SetSigners"));
             self.inner.unary(req, path, codec).await
         }
-        /// Names the signer to which the lease returns. Needs rule version 9.
+        /// Names the signer to which the lease returns.
         pub async fn set_primary(
             &mut self,
             request: impl tonic::IntoRequest<super::SetPrimaryRequest>,
@@ -4854,7 +4850,7 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SetAutomation"));
             self.inner.unary(req, path, codec).await
         }
-        /// Announces planned work, so that it pages no operator, or ends an announcement. Needs rule version 9.
+        /// Announces planned work, so that it pages no operator, or ends an announcement.
         pub async fn announce(
             &mut self,
             request: impl tonic::IntoRequest<super::AnnounceRequest>,
@@ -5107,7 +5103,7 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::SetSignersRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
-        /// Names the signer to which the lease returns. Needs rule version 9.
+        /// Names the signer to which the lease returns.
         async fn set_primary(
             &self,
             request: tonic::Request<super::SetPrimaryRequest>,
@@ -5158,7 +5154,7 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::SetAutomationRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
-        /// Announces planned work, so that it pages no operator, or ends an announcement. Needs rule version 9.
+        /// Announces planned work, so that it pages no operator, or ends an announcement.
         async fn announce(
             &self,
             request: tonic::Request<super::AnnounceRequest>,
@@ -6969,14 +6965,14 @@ pub struct ChangeMembersResponse {
     /// While it catches up: entries that the new node lacks.
     #[prost(uint64, tag = "2")]
     pub behind_entries: u64,
-    /// Absent: the leader runs a release that does not check addresses and links.
+    /// Always present.
     #[prost(message, optional, tag = "3")]
     pub link_check: ::core::option::Option<LinkCheck>,
 }
 /// Before a step changes the voters or their addresses, each voter tries to reach the others.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinkCheck {
-    /// Voters whose release cannot try. The leader assumed that they reach the others.
+    /// Always empty.
     #[prost(uint64, repeated, tag = "1")]
     pub unchecked_node_ids: ::prost::alloc::vec::Vec<u64>,
 }

@@ -3,7 +3,6 @@
 use crate::claims::{claim_from_wire, claim_to_wire};
 use crate::convert::{ConversionError, bytes, cluster_id, key_id};
 use crate::v1;
-use interlock_core::book::RULES_WITH_KEPT_REPORTS;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::local_history::add_cluster;
 use interlock_core::{Action, Claim, ClusterId, Command, Digest, KeyId, LocalHistory, SignerId};
@@ -31,15 +30,12 @@ pub fn history_to_wire(key: KeyId, history: Option<&LocalHistory>) -> v1::KeyRep
     v1::KeyReport { cluster_ids, ..report_to_wire(key, history.map(|history| &history.claim)) }
 }
 
-/// Returns a command for each key of the request, and one more if the signer has finished. The commands have only what
-/// the rule version `rules` knows.
-pub fn reports_from_wire(
+/// Returns a command for each key of the request, and one more if the signer has finished.
+pub fn report_commands(
     signer: &SignerId,
     request: &v1::ReportRequest,
-    rules: u32,
 ) -> Result<Vec<Command>, ConversionError> {
-    let mut reports: Vec<_> =
-        request.keys.iter().map(|wire| report_from_wire(wire, rules)).collect::<Result<_, _>>()?;
+    let mut reports: Vec<_> = request.keys.iter().map(report_from_wire).collect::<Result<_, _>>()?;
     if reports.is_empty() && !request.finished {
         return Ok(Vec::new());
     }
@@ -53,10 +49,16 @@ pub fn reports_from_wire(
     Ok(reports.into_iter().map(command).collect())
 }
 
-fn report_from_wire(
-    wire: &v1::KeyReport,
-    rules: u32,
-) -> Result<(KeyId, Option<Claim>, Vec<ClusterId>), ConversionError> {
+/// Use [`report_commands`].
+pub fn reports_from_wire(
+    signer: &SignerId,
+    request: &v1::ReportRequest,
+    _rules: u32,
+) -> Result<Vec<Command>, ConversionError> {
+    report_commands(signer, request)
+}
+
+fn report_from_wire(wire: &v1::KeyReport) -> Result<(KeyId, Option<Claim>, Vec<ClusterId>), ConversionError> {
     let mut claim = wire.claim.as_ref().map(|claim| claim_from_wire(Some(claim))).transpose()?;
     let pending = wire.pending_payload.as_deref().map(|payload| bytes("pending_payload", payload));
     let pending = pending.transpose()?.map(Digest);
@@ -66,13 +68,11 @@ fn report_from_wire(
     }
 
     let mut clusters = Vec::new();
-    if rules >= RULES_WITH_KEPT_REPORTS {
-        if let Some(Claim::Generic(claim)) = &mut claim {
-            claim.pending = pending;
-        }
-        for id in &wire.cluster_ids {
-            add_cluster(&mut clusters, cluster_id(id)?);
-        }
+    if let Some(Claim::Generic(claim)) = &mut claim {
+        claim.pending = pending;
+    }
+    for id in &wire.cluster_ids {
+        add_cluster(&mut clusters, cluster_id(id)?);
     }
     Ok((key_id(&wire.key_id)?, claim, clusters))
 }

@@ -37,7 +37,7 @@ impl Notifier {
     /// `delivered`: what the receiver knows already.
     pub fn new(delivered: &Open, audience: &Audience<'_>, now: Instant) -> Self {
         let mut known = notices(delivered, audience);
-        // A leader of an older release has no incidents, and sent each alarm.
+        // The log of an older release has alarms without incidents. Their receiver still waits for each end.
         for (&id, alarm) in delivered.alarms.iter().filter(|_| delivered.members.is_empty()) {
             if alarm.needs_incident(id.1) && audience.gets(alarm.severity, &alarm.subject, &alarm.keys) {
                 known.insert(id, of_alarm(delivered, id, alarm));
@@ -72,17 +72,6 @@ impl Notifier {
             });
         }
         messages
-    }
-
-    /// For a former leader. A successor of an older release knows no incidents, and would never end them.
-    pub fn end_abandoned(&mut self, open: &Open) -> Vec<(Change, Notice)> {
-        let is_over = |id: &AlarmId, sent: &mut Sent| {
-            let notice = &sent.notice;
-            let mut alarms = notice.covers.iter().chain([&id.0]).flat_map(|subject| open.alarms_of(*subject));
-            let lasts = alarms.any(|(_, alarm)| alarm.severity <= notice.severity);
-            notice.paged_at_ms.is_some() && !lasts && open.members.values().all(|it| it.incident() != *id)
-        };
-        self.sent.extract_if(.., is_over).map(|(_, sent)| (Change::End, sent.notice)).collect()
     }
 
     fn update(

@@ -1,6 +1,6 @@
 //! The open alarms and incidents, and their form in the log.
 //!
-//! The member of an incident is stored like an alarm, with a label that is no kind. Older releases skip it.
+//! The member of an incident is stored like an alarm, with a label that is no kind.
 
 use super::RecordId;
 use crate::{Kind, Problem, Severity, Subject};

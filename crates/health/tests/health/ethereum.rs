@@ -151,7 +151,6 @@ impl Key {
             disk_failed: false,
             client_asks: Some(stacks[at] != ClientDead),
             report: Some(&reports[at]),
-            release: None,
         });
 
         let mut chain = ChainFacts { standing: Some(self.standing), ..ChainFacts::default() };
@@ -165,7 +164,6 @@ impl Key {
             record: &self.record,
             duplicate: None,
             viewpoint: Viewpoint::Leader,
-            rules: interlock_core::book::RULES_NEWEST,
             is_all_paused: false,
             holder: None,
             others: &signers,

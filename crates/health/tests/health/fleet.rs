@@ -120,7 +120,6 @@ impl Validator {
                 disk_failed: false,
                 client_asks: None,
                 report: None,
-                release: None,
             }
         });
         let key = self.subject().id();
@@ -130,7 +129,6 @@ impl Validator {
             record: &self.record,
             duplicate: None,
             viewpoint: Viewpoint::Leader,
-            rules: interlock_core::book::RULES_NEWEST,
             is_all_paused: false,
             holder: Some(holder),
             others: &[standby],

@@ -4,7 +4,7 @@ use crate::world::{Fault, KeyType, Sessions, World, position};
 use interlock_core::tezos::{LevelRound, TezosMark, TezosRecord};
 use interlock_core::{Digest, KeyState, Reason, Watermark};
 use interlock_health::{
-    Assessment, FirstSeen, KeyHistory, Kind, LISTED_MAX, Problem, Release, Severity, Subject, Viewpoint,
+    Assessment, FirstSeen, KeyHistory, Kind, LISTED_MAX, Problem, Severity, Subject, Viewpoint,
 };
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -245,38 +245,20 @@ fn an_agent_that_is_not_ready_is_named_with_both_causes() {
 }
 
 #[test]
-fn old_defaults_are_only_advice_and_it_fits_the_rules_and_each_signer() {
-    for rules in [6, 7] {
-        for signer in 0..3 {
-            for release in [None, Some(Release::V0_1), Some(Release::V0_2)] {
-                let mut world = World::new(KeyType::Tezos);
-                world.record.policy.max_jump_heights = 10_000;
-                world.rules = rules;
-                world.releases[signer] = release;
+fn old_defaults_are_only_advice_and_it_fits_the_policy() {
+    for window_heights in [0, 4] {
+        let mut world = World::new(KeyType::Tezos);
+        world.record.policy.max_jump_heights = 10_000;
+        world.record.policy.window_heights = window_heights;
 
-                let health = world.look();
-                assert_eq!((health.severity(), health.of_signers.len()), (Severity::Well, 0));
-                let text = &health.advice[0].text;
-                assert!(text.contains("`interlock key policy val --max-jump 524288 "), "{text}");
-                assert_eq!(text.contains("--shared on"), rules == 7 && release == Some(Release::V0_2));
-
-                world.record.policy.max_jump_heights = 9_000;
-                assert_eq!(world.look().advice, [], "an operator chose this");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_signer_that_is_too_old_for_its_key_is_named_and_not_ready() {
-    let mut world = World::new(KeyType::Tezos);
-    (world.record.policy.shared, world.record.holder) = (true, None);
-
-    for (signer, expected) in [(0, None), (1, Some(Kind::NoStandby)), (2, Some(Kind::NoSigner))] {
-        world.releases[signer] = Some(Release::V0_1);
         let health = world.look();
-        assert_eq!(health.problems.first().map(|problem| problem.kind), expected);
-        assert!(health.of_signers[signer].text.contains("too old"), "{health:?}");
+        assert_eq!((health.severity(), health.of_signers.len()), (Severity::Well, 0));
+        let text = &health.advice[0].text;
+        assert!(text.contains("`interlock key policy val --max-jump 524288 "), "{text}");
+        assert_eq!(text.contains("--shared on"), window_heights == 0);
+
+        world.record.policy.max_jump_heights = 9_000;
+        assert_eq!(world.look().advice, [], "an operator chose this");
     }
 }
 

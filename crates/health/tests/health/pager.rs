@@ -4,7 +4,7 @@ use crate::fleet::Fault::{self, *};
 use crate::fleet::{ALL, CRITICAL, Fleet, Validator, name, signer};
 use interlock_core::events::AlarmRecord;
 use interlock_core::{KeyName, KeyState};
-use interlock_health::incident::{Alarm, Audience, Change, Open, Style};
+use interlock_health::incident::{Alarm, Audience, Change, Style};
 use interlock_health::{Kind, LISTED_MAX, Problem, Severity, Standing, Subject};
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -379,18 +379,6 @@ fn an_inherited_problem_ends_only_when_this_leader_could_have_found_it() {
     assert_eq!(fleet.pager.messages, []);
     fleet.run(2, &[]);
     assert!(matches!(&fleet.pager.messages[..], [(Change::End, notice)] if notice.kind == Kind::Refused));
-}
-
-#[test]
-fn a_former_leader_ends_the_incident_that_an_older_successor_does_not_know() {
-    let mut fleet = Fleet::new(1, 1, CRITICAL);
-    fleet.run(20, &[SignerDown(0), SignerDown(1)]);
-    let mut notifier = fleet.leader.take().unwrap().notifier;
-    let open = Open::from_records(&fleet.logged());
-
-    assert_eq!(notifier.end_abandoned(&Open { members: open.members, ..Open::default() }), []);
-    assert_eq!(notifier.end_abandoned(&Open { alarms: open.alarms, ..Open::default() }), []);
-    assert!(matches!(notifier.end_abandoned(&Open::default())[..], [(Change::End, _)]));
 }
 
 #[test]

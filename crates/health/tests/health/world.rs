@@ -8,7 +8,7 @@ use interlock_core::{
 };
 use interlock_health::{
     Assessment, Fault as KeyFault, FirstSeen, KeyFacts, KeyHealth, KeyHistory, KeyReport, Kind, LOOK_EVERY,
-    Link, Problem, Refusals, Release, ShareAnswer, Shares, Signature, SignerFacts, Subject, Viewpoint,
+    Link, Problem, Refusals, ShareAnswer, Shares, Signature, SignerFacts, Subject, Viewpoint,
 };
 use std::time::{Duration, Instant};
 
@@ -114,8 +114,6 @@ pub(crate) struct World {
     pub(crate) signature: Option<Signature>,
     pub(crate) refusals: Option<Refusals>,
     pub(crate) chain: Option<interlock_health::ChainFacts>,
-    pub(crate) rules: u32,
-    pub(crate) releases: [Option<Release>; 3],
     height: u64,
     first_seen: FirstSeen<(Kind, Subject)>,
 }
@@ -178,8 +176,6 @@ impl World {
             signature: None,
             refusals: None,
             chain: None,
-            rules: interlock_core::book::RULES_NEWEST,
-            releases: [Some(Release::V0_2); 3],
             height: 100,
             first_seen: FirstSeen::default(),
         }
@@ -247,7 +243,6 @@ impl World {
                     (self.fault, number),
                     (Some(Fault::HolderDiskHangs), 0) | (Some(Fault::CosignerDiskFails), 1)
                 ),
-                release: self.releases[number],
                 report: (number == 0).then_some(&report),
             })
             .collect();
@@ -257,7 +252,6 @@ impl World {
             key: KeyId([7; 32]),
             record: &self.record,
             viewpoint: self.viewpoint,
-            rules: self.rules,
             is_all_paused: false,
             holder: has_holder.then_some(signers[0]),
             others: &signers[usize::from(has_holder)..],

@@ -10,34 +10,17 @@ use interlock_health::incident::{Alarm, Incidents, Look, Open};
 use interlock_health::{Kind, Subject};
 use interlock_host::Mutex;
 use openraft::ServerState;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Number of ended alarms that are kept.
-const ENDED_MAX: usize = 200;
-
-/// An alarm that was raised, changed or ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct News {
-    pub(crate) key: KeyId,
-    pub(crate) kind: Kind,
-    pub(crate) alarm: Alarm,
-    /// The alarm has ended.
-    pub(crate) over: bool,
-    /// When it ended, in ms since 1970.
-    pub(crate) ended_at_ms: Option<u64>,
-}
 
 #[derive(Debug, Default)]
 struct Inner {
     leads: bool,
     /// `None`: this node does not lead, or has not taken over yet.
     incidents: Option<Incidents>,
-    /// The records of the leader, until this node takes over.
-    heard: Vec<AlarmRecord>,
-    /// The newest is last.
-    ended: VecDeque<News>,
+    /// What this node shows until it takes over.
+    logged: Vec<AlarmRecord>,
     /// How often this node stopped being the leader.
     step_downs: u64,
     receivers: usize,
@@ -51,11 +34,11 @@ pub(crate) struct Alarms {
 }
 
 impl Alarms {
-    /// Stores the records of the leader, unless that is this node.
-    pub(crate) fn hear(&self, heard: Vec<AlarmRecord>) {
+    /// Stores the records of the log, unless this node leads.
+    pub(crate) fn set_logged(&self, logged: Vec<AlarmRecord>) {
         let mut inner = self.inner.lock();
         if !inner.leads {
-            inner.heard = heard;
+            inner.logged = logged;
         }
     }
 
@@ -79,12 +62,12 @@ impl Alarms {
         self.inner.lock().leads = true;
     }
 
-    /// Call this while it is not. It keeps its records, because it may lead again before it gets newer ones.
+    /// Call this while it is not. It shows its own records until it reads those of the log.
     pub(crate) fn follow(&self) {
         let mut inner = self.inner.lock();
         inner.leads = false;
         if let Some(incidents) = inner.incidents.take() {
-            inner.heard = incidents.records();
+            inner.logged = incidents.records();
             inner.step_downs += 1;
         }
     }
@@ -95,12 +78,12 @@ impl Alarms {
         inner.leads && inner.incidents.is_none()
     }
 
-    /// `logged`: the records in the state after a confirmed read, if it has an event trail.
-    pub(crate) fn take_over(&self, logged: Option<Vec<AlarmRecord>>, now: Instant) {
+    /// `logged`: the records in the state after a confirmed read.
+    pub(crate) fn take_over(&self, logged: Vec<AlarmRecord>, now: Instant) {
         let mut inner = self.inner.lock();
         if inner.leads && inner.incidents.is_none() {
-            let heard = std::mem::take(&mut inner.heard);
-            inner.incidents = Some(Incidents::take_over(logged.unwrap_or(heard), inner.receivers, now));
+            inner.logged.clear();
+            inner.incidents = Some(Incidents::take_over(logged, inner.receivers, now));
         }
     }
 
@@ -111,25 +94,13 @@ impl Alarms {
 
     /// Returns the new alarms.
     pub(crate) fn step(&self, look: &Look<'_>) -> Vec<Alarm> {
-        let Inner { incidents: Some(incidents), ended, .. } = &mut *self.inner.lock() else {
+        let Some(incidents) = &mut self.inner.lock().incidents else {
             return Vec::new();
         };
         let before = Arc::clone(incidents.open());
         incidents.step(look);
         let after = &incidents.open().alarms;
 
-        for (&(key, kind), alarm) in before.alarms.iter().filter(|(id, _)| !after.contains_key(id)) {
-            if kind.is_listed() {
-                ended.push_back(News {
-                    key,
-                    kind,
-                    alarm: alarm.clone(),
-                    over: true,
-                    ended_at_ms: look.unix_ms,
-                });
-            }
-        }
-        ended.drain(..ended.len().saturating_sub(ENDED_MAX));
         after
             .iter()
             .filter(|(id, _)| !before.alarms.contains_key(id))
@@ -147,7 +118,7 @@ impl Alarms {
         let inner = self.inner.lock();
         match &inner.incidents {
             Some(incidents) => Arc::clone(incidents.open()),
-            None => Arc::new(Open::from_records(inner.heard.iter().filter(|record| record.is_open))),
+            None => Arc::new(Open::from_records(inner.logged.iter().filter(|record| record.is_open))),
         }
     }
 
@@ -173,11 +144,6 @@ impl Alarms {
     /// This number changes when this node stops being the leader. If an alarm disappears then, it may not have ended.
     pub(crate) fn step_downs(&self) -> u64 {
         self.inner.lock().step_downs
-    }
-
-    /// The newest alarms that ended while this node was the leader, in the order of their ends.
-    pub(crate) fn ended(&self) -> Vec<News> {
-        self.inner.lock().ended.iter().cloned().collect()
     }
 
     /// The own alarms that [are listed](Kind::is_listed), by key, and the number of keys that are only counted.
@@ -208,7 +174,8 @@ mod tests {
         pub(crate) fn find(&self, found: &[(KeyId, &str, Kind, &str)]) {
             let now = Instant::now();
             self.lead();
-            self.take_over(None, now);
+            let logged = self.inner.lock().logged.clone();
+            self.take_over(logged, now);
             let problem = |&(key, name, kind, text): &(KeyId, &str, Kind, &str)| {
                 Problem::of(kind, &Subject::Key(name.parse().unwrap(), key), text)
             };
@@ -225,21 +192,15 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_leads_again_goes_on_with_its_alarms_and_keeps_the_newest_ended_ones() {
+    fn a_former_leader_shows_its_alarms_until_it_reads_the_log() {
         let alarms = Alarms::default();
-        for number in 0..=ENDED_MAX + 1 {
-            alarms.find(&[]);
-            alarms.find(&[(KeyId([1; 32]), "val", Kind::NoCandidate, &number.to_string())]);
-        }
-        let of_leader = || alarms.with_incidents(|incidents| incidents.records());
-        let records = of_leader();
-        alarms.follow();
-        assert_eq!((of_leader(), alarms.list().0, alarms.known().alarms.len()), (None, vec![], 1));
+        alarms.find(&[(KeyId([1; 32]), "val", Kind::NoCandidate, "no standby")]);
+        alarms.set_logged(Vec::new());
+        assert_eq!((alarms.list().0.len(), alarms.step_downs()), (1, 0));
 
-        alarms.lead();
-        alarms.take_over(None, Instant::now());
-        assert_eq!((of_leader(), alarms.step_downs()), (records, 1));
-        let texts: Vec<String> = alarms.ended().into_iter().map(|ended| ended.alarm.text).collect();
-        assert_eq!(texts, (1..=ENDED_MAX).map(|number| number.to_string()).collect::<Vec<_>>());
+        alarms.follow();
+        assert_eq!((alarms.list().0.len(), alarms.known().alarms.len(), alarms.step_downs()), (0, 1, 1));
+        alarms.set_logged(Vec::new());
+        assert!(alarms.known().alarms.is_empty());
     }
 }

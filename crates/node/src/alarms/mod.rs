@@ -7,10 +7,8 @@ pub(crate) mod announcements;
 pub(crate) mod health;
 mod incidents;
 mod leaderless;
-mod news;
 mod recorder;
 pub(crate) mod webhook;
 
-pub(crate) use incidents::{Alarms, News, alarm_age};
-pub(crate) use news::AlarmNews;
+pub(crate) use incidents::{Alarms, alarm_age};
 pub(crate) use recorder::Recorder;

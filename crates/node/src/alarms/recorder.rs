@@ -5,7 +5,6 @@ use super::leaderless::LastLeader;
 use crate::alarms::health::Monitor;
 use crate::consensus::proposer::{ProposeError, Proposer};
 use interlock_core::Reason;
-use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::events::{AlarmRecord, Note, TrailHead, UsedCertificate};
 use interlock_health::Kind;
 use interlock_proto::{Identity, Role};
@@ -33,7 +32,7 @@ impl Recorder {
         loop {
             tokio::time::sleep(ALARMS_EVERY).await;
             if cluster.leader_with_quorum() != Some(cluster.local.node_id) {
-                self.logged_alarms().into_iter().for_each(|logged| alarms.hear(logged));
+                alarms.set_logged(self.logged_alarms().unwrap_or_default());
                 if !cluster.raft.is_leader() {
                     witnesses.lock().values_mut().for_each(|key| key.forget_chain());
                     self.health.sessions.key_files.forget();
@@ -60,6 +59,7 @@ impl Recorder {
         }
     }
 
+    /// `None`: the event trail has not begun. Its first entry has no notes.
     fn logged_alarms(&self) -> Option<Vec<AlarmRecord>> {
         self.health
             .cluster
@@ -73,7 +73,7 @@ impl Recorder {
         if cluster.linearizable().await.is_err() {
             return false;
         }
-        alarms.take_over(self.logged_alarms(), Instant::now());
+        alarms.take_over(self.logged_alarms().unwrap_or_default(), Instant::now());
 
         // No witness reports a copy again that has stopped. An operator must still answer it.
         for (key, text) in alarms.texts(Kind::ForeignSignature) {
@@ -91,9 +91,6 @@ impl Recorder {
 
     async fn record(&self, with_blocks: bool) -> Result<(), ProposeError> {
         let Monitor { cluster, alarms, witnesses, .. } = &*self.health;
-        if cluster.state.read(|applied| applied.state.rule_version()) < RULES_WITH_EVENTS {
-            return Ok(());
-        }
         let Some(logged) = self.logged_alarms() else { return self.proposer.note(Vec::new()).await };
         let mut notes: Vec<Note> =
             alarms.unlogged(&logged).into_iter().map(|it| Note::Alarm(Box::new(it))).collect();

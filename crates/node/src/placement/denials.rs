@@ -1,4 +1,4 @@
-//! Remembers the refused requests of each key until it signs a new height. Programs of others and older signers do not
+//! Remembers the refused requests of each key until it signs a new height. Programs of others do not
 //! report their refusals, but every node applies them.
 
 use crate::placement::Findings;

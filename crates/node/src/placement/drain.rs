@@ -200,7 +200,7 @@ impl Moving {
             self.drains.table.lock().get(&self.key)
             && *answer.borrow() == Some(DrainOutcome::Finished)
         {
-            // A signer of each release replaces its order with a newer one.
+            // A signer replaces its order with a newer one.
             self.order(holder, *epoch, TICK);
         }
     }

@@ -8,7 +8,7 @@ use crate::placement::outcome::Event;
 use crate::placement::signer_health::LeaseMove;
 use crate::placement::{Findings, View};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
-use interlock_core::{Command, Grounds, Holder, KeyId, KeyRecord};
+use interlock_core::{Command, Holder, KeyId, KeyRecord};
 use interlock_planner::lease::Drain;
 use interlock_planner::times::TICK;
 use interlock_proto::millis;
@@ -116,13 +116,9 @@ impl Executor {
     /// Proposes these moves together.
     pub(super) async fn grant(&self, lease_moves: Vec<LeaseMove>) -> Event {
         let cluster = self.cluster.local.cluster;
-        let grounds =
-            self.cluster.state.read(|applied| applied.state.book().settings().grounds(Grounds::Automatic));
-
         let mut outcomes = Vec::with_capacity(lease_moves.len());
         for some in lease_moves.chunks(KEYS_AT_ONCE) {
-            let commands =
-                some.iter().map(|it| Command { cluster, key: it.key, action: it.action(grounds.clone()) });
+            let commands = some.iter().map(|it| Command { cluster, key: it.key, action: it.action() });
             let results = self.proposer.propose_all(commands.collect()).await;
             let all_failed = results.iter().all(Result::is_err);
             outcomes.extend(results);

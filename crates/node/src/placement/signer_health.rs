@@ -25,9 +25,14 @@ pub(crate) struct LeaseMove {
 
 impl LeaseMove {
     /// The command that moves the lease.
-    pub(crate) fn action(&self, grounds: Option<Grounds>) -> Action {
+    pub(crate) fn action(&self) -> Action {
         let reason = self.step.reason(self.protocol);
-        Action::Handover { expected_epoch: self.epoch, to: self.step.to.clone(), reason, grounds }
+        Action::Handover {
+            expected_epoch: self.epoch,
+            to: self.step.to.clone(),
+            reason,
+            grounds: Some(Grounds::Automatic),
+        }
     }
 }
 

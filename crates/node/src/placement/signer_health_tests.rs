@@ -266,7 +266,7 @@ fn a_request_from_before_the_grant_moves_the_lease_only_once() {
 #[test]
 fn a_shared_tezos_key_without_requests_has_a_signer() {
     let mut node = Node::of_baker();
-    for command in super::testing::raise_rules(7) {
+    for command in super::testing::raise_rules(interlock_core::book::RULES_NEWEST) {
         node.apply(0, command);
     }
     let policy = Policy { shared: true, ..Policy::default() };

@@ -55,14 +55,13 @@ impl Surveyor {
         leadership.memory().record_survey(Survey { began, ended: Instant::now(), own, voters });
     }
 
-    /// `None`: the voter does not answer, or its release does not know the request.
+    /// `None`: the voter does not answer.
     async fn ask(&self, id: u64) -> Option<(u64, Voter)> {
         let members = self.executor.cluster.membership();
         let answer = self.asker.region(id, members.get_node(&id)?).await.ok()?;
 
         let of_agents = answer.heard_agent_keys;
-        let heard =
-            answer.heard_keys.map(|all| HeardKeys { of_signers: all.saturating_sub(of_agents), of_agents });
+        let heard = HeardKeys { of_signers: answer.heard_keys?.saturating_sub(of_agents), of_agents };
         Some((id, Voter { region: answer.region, heard }))
     }
 

@@ -21,7 +21,7 @@ pub(crate) use interlock_planner::lease::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
 use interlock_core::{Epoch, Holder, Incarnation, KeyId, Region, SignerId};
-use interlock_health::{Release, SignerReport, one_line};
+use interlock_health::{SignerReport, one_line};
 use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -103,11 +103,6 @@ impl Session {
         self.closed_at.is_none() && self.streams.is_empty()
     }
 
-    /// `None`: its first heartbeat has not arrived, or it is an agent.
-    pub(crate) fn release(&self) -> Option<Release> {
-        (!self.keys.is_empty() && !self.only_renews()).then(|| Release::of(&self.report))
-    }
-
     pub(crate) fn late_keys(&self) -> impl Iterator<Item = KeyId> {
         let late = self.report.keys.iter().filter(|(_, report)| report.is_late);
         late.map(|(key, _)| *key).filter(|key| self.keys.contains_key(key))
@@ -156,24 +151,6 @@ pub(crate) fn of_signer<'a>(
 ) -> impl Iterator<Item = (&'a Holder, &'a Session)> + use<'a> {
     let process = |incarnation| Holder { signer: signer.clone(), incarnation: Incarnation(incarnation) };
     table.range(process([0; 16])..=process([0xff; 16]))
-}
-
-/// The release with which a signer would use a key. `None`: unknown.
-///
-/// Connected processes count before those that have just gone. Of those with the key, the oldest release counts. If
-/// none has the key, the newest one counts, because the operator can give the key to that process.
-pub(crate) fn release_of(table: &Table, signer: &SignerId, key: KeyId, now: Instant) -> Option<Release> {
-    let sessions = || of_signer(table, signer).map(|(_, session)| session);
-    let connected = || sessions().filter(|session| session.is_there(now));
-    let has_key = |session: &&Session| session.keys.contains_key(&key);
-    let recent = sessions().filter(has_key).filter(|session| !is_forgotten(session, now));
-
-    connected()
-        .filter(has_key)
-        .filter_map(Session::release)
-        .min()
-        .or_else(|| connected().filter_map(Session::release).max())
-        .or_else(|| recent.max_by_key(|session| session.heard_at)?.release())
 }
 
 /// Returns two processes of one signer that serve the same key at the same time, if they exist. Both must have sent a

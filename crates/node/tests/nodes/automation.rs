@@ -2,11 +2,10 @@
 
 use crate::leader_follows::transfer;
 use crate::support::Cluster;
-use crate::support::caller::{Caller, raise_rules};
+use crate::support::caller::Caller;
 use crate::support::eventually;
 use crate::support::process::Process;
 use crate::support::signer::{add_key, committed};
-use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
 use interlock_proto::v1::change_response::Outcome;
 use interlock_proto::v1::set_automation_request::{Change, Subject};
 use interlock_proto::{Role, v1};
@@ -21,7 +20,7 @@ const LONG: Duration = Duration::from_secs(6);
 /// the leader, and the key did not sign.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_does_not_keep_the_lead_where_the_signer_is_not_heard() {
-    let cluster = cluster(RULES_NEWEST).await;
+    let cluster = cluster().await;
     let keys = vec![add_key(&cluster).await];
     let alpha = Process::start(&cluster, "alpha", 1, &keys, 5);
     alpha.wait_for_leases(&keys).await;
@@ -36,10 +35,9 @@ async fn a_pause_does_not_keep_the_lead_where_the_signer_is_not_heard() {
     assert_eq!(alpha.lease(&keys[0]), before, "it holds its lease all the time");
 }
 
-async fn cluster(rules: u32) -> Cluster {
+async fn cluster() -> Cluster {
     let mut cluster = Cluster::formatted();
     for config in &mut cluster.configs {
-        config.raise_rules_to = Some(rules);
         config.failover.heartbeat_timeout_ms = u64::try_from(SILENT.as_millis()).unwrap();
     }
     for index in 0..3 {
@@ -89,12 +87,9 @@ async fn shown(cluster: &Cluster) -> (Option<String>, Option<String>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_key_stays_where_it_is_until_automation_is_resumed() {
-    let mut cluster = cluster(RULES_OLDEST).await;
+    let mut cluster = cluster().await;
     let key = add_key(&cluster).await;
     let (alpha, beta) = (Caller::new("alpha", &key), Caller::new("beta", &key));
-    let refused = set(&cluster, of_key(&key), pause(), 1).await;
-    assert!(matches!(refused, Outcome::Denied(v1::Denied { rule: 41, .. })), "{refused:?}");
-    raise_rules(&cluster).await;
     alpha.acquire(&cluster, 0).await;
     assert!(!done(&set(&cluster, of_key(&key), pause(), 1).await).already);
     assert!(done(&set(&cluster, of_key(&key), pause(), 1).await).already, "a second copy is harmless");

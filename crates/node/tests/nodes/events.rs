@@ -141,52 +141,6 @@ async fn one_key_is_told_alone_and_the_number_of_readers_is_bounded() {
         .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_came_inside_a_snapshot_is_told_as_a_gap() {
-    let mut cluster = Cluster::formatted();
-    for config in &mut cluster.configs {
-        // From rule version 8 on, the snapshot has the events.
-        config.raise_rules_to = Some(7);
-        config.storage = Storage { snapshot_every_entries: 20, keep_entries: 5, ..Storage::default() };
-        config.failover.heartbeat_timeout_ms = 10_000;
-    }
-    for index in 0..3 {
-        cluster.start(index).await;
-    }
-    let key = add_key(&cluster).await;
-    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
-    let epoch = alpha.wait_for_lease(1).await;
-    let behind = (cluster.leader().await + 1) % 3;
-    cluster.stop(behind).await;
-    for height in 2..=60 {
-        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 100)).await);
-    }
-    let leader = cluster.leader().await;
-    let applied = async |index: usize| {
-        let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
-        Some(status.into_inner().applied_index)
-    };
-    let target = applied(leader).await.unwrap();
-    cluster.start(behind).await;
-    eventually("the node to catch up by snapshot", async || {
-        let status = cluster.operator(behind).node_status(v1::NodeStatusRequest::default()).await.ok()?;
-        (status.into_inner().applied_index >= target).then_some(())
-    })
-    .await;
-    assert_eq!(denied_rule(&alpha.approve(&cluster, epoch, &prevote(60, 2, 100)).await), 11);
-    eventually("a gap before what happened afterwards", async || {
-        let told = all(open(&cluster, behind, everything(false)).await).await;
-        let kinds: Vec<EventKind> = told.iter().map(v1::Event::kind).collect();
-        let gap = kinds.iter().position(|kind| *kind == EventKind::Gap)?;
-        let refusal = kinds.iter().position(|kind| *kind == EventKind::Refusal)?;
-        assert!(gap < refusal && kinds[0] == EventKind::Change, "{told:?}");
-        Some(())
-    })
-    .await;
-    let whole = all(open(&cluster, leader, everything(false)).await).await;
-    assert!(whole.iter().all(|event| event.kind() != EventKind::Gap), "{whole:?}");
-}
-
 /// The event trail lists 20 refusals of a key in an hour. One node gets the others only as a count, in a snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_with_a_start_gets_each_refusal_or_a_gap() {

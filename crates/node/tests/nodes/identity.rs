@@ -2,7 +2,7 @@
 //! the failure detector finds. It moves earlier only if the holder returns it or an operator confirms a fence.
 
 use crate::leader_follows::transfer;
-use crate::support::caller::{Caller, raise_rules};
+use crate::support::caller::Caller;
 use crate::support::signer::{add_key_request, committed};
 use crate::support::{Cluster, eventually};
 use interlock_core::generic::{GenericClaim, GenericIntent};
@@ -37,14 +37,11 @@ async fn add_key(cluster: &Cluster) -> Result<Vec<u8>, u32> {
 async fn running() -> (Cluster, Caller, Caller) {
     let mut cluster = Cluster::formatted();
     for config in &mut cluster.configs {
-        config.raise_rules_to = None;
         config.failover.heartbeat_timeout_ms = SILENT_MS;
     }
     for index in 0..3 {
         cluster.start(index).await;
     }
-    assert_eq!(add_key(&cluster).await, Err(41), "older releases could not read it");
-    raise_rules(&cluster).await;
     let key = add_key(&cluster).await.unwrap();
     let (alpha, beta) = (Caller::new("alpha", &key), Caller::new("beta", &key));
     assert_eq!(alpha.acquire(&cluster, 0).await, 1);

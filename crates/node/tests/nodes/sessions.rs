@@ -1,8 +1,8 @@
 //! The messages that a guard node saves in the session of a signer that allows it. They are counted.
 
 use crate::leader_follows::transfer;
-use crate::support::failovers;
 use crate::support::signer::{Signer, add_key, approved, prevote};
+use crate::support::{Cluster, failovers};
 use interlock_health::{Shares, SignerReport};
 use interlock_proto::v1::{session_event::Kind as Told, session_request::Kind as Said};
 use interlock_proto::{Role, v1};
@@ -230,4 +230,29 @@ async fn a_holder_may_idle_only_at_followers_and_a_new_leader_ends_that_without_
     let leads =
         |it: &Session| it.acks.last().is_some_and(|ack| (ack.leader, ack.idle_ms) == (Some(next_id), 0));
     holder[next].read_until(leads).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_signer_before_release_0_4_is_told_how_to_upgrade() {
+    let cluster = Cluster::running().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    for (version, is_refused) in [(None, false), (Some("0.4.0"), false), (Some("0.3.0"), true)] {
+        let (requests, mut events) = alpha.sessions.pop().unwrap();
+        let report = Some(v1::SignerReport { version: version.map(str::to_owned), ..Default::default() });
+        let heartbeat = v1::Heartbeat { sequence: 77, report, ..Default::default() };
+        requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
+
+        let refusal = loop {
+            match timeout(PATIENCE, events.message()).await.unwrap().map(|event| event.unwrap().kind) {
+                Ok(Some(Told::HeartbeatAck(ack))) if ack.sequence == 77 => break None,
+                Ok(_) => {}
+                Err(status) => break Some(status.message().to_owned()),
+            }
+        };
+        assert_eq!(refusal.is_some(), is_refused, "{version:?}: {refusal:?}");
+        assert!(
+            refusal.is_none_or(|text| text.starts_with("signer alpha runs a release before 0.4.0: upgrade"))
+        );
+    }
 }

@@ -47,25 +47,12 @@ async fn show(cluster: &Cluster, key: &[u8]) -> (v1::Key, bool) {
     (key, has_alarm)
 }
 
-async fn raise_rules(cluster: &Cluster, count: usize) {
-    for _ in 0..count {
-        committed(async || {
-            cluster.operator(cluster.leader().await).raise_rules(v1::RaiseRulesRequest {}).await
-        })
-        .await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_rule_version_7_on() {
-    let cluster = Cluster::running_with_rules(6).await;
+async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded() {
+    let cluster = Cluster::running().await;
     let key = add_key(&cluster).await;
     let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
     let epoch = alpha.wait_for_lease(1).await;
-    assert!(
-        !tell(&cluster, "alpha", &key, v1::ChainReport::default()).await.starting,
-        "not under rule version 6"
-    );
     for height in 1..=3 {
         approved(alpha.approve(&cluster, epoch, &prevote(height, 1, LATER)).await);
         assert!(!is_foreign(&cluster, &key, seen(height, LATER), true).await, "ours");
@@ -98,7 +85,6 @@ async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_
     let reason = format!("witness: foreign signature at height 4 round 0 prevote: {}", "ab".repeat(65));
     assert_eq!((&*shown.state, shown.state_reason, has_alarm), ("frozen", reason, true));
 
-    raise_rules(&cluster, 1).await;
     let unfreeze =
         v1::FreezeKeyRequest { key_id: key.clone(), expected_version: shown.version, reason: "found".into() };
     committed(async || cluster.operator(cluster.leader().await).unfreeze_key(unfreeze.clone()).await).await;
@@ -122,52 +108,37 @@ async fn blocks_and_proof_are_recorded_once(cluster: &Cluster, key: Vec<u8>, lea
         tell(cluster, signer, &key, report.clone()).await;
     }
     tell(cluster, "beta", &key, v1::ChainReport { votes: vec![seen(6, LATER)], ..report }).await;
-    let records = eventually("three records", async || {
+    let proof = format!("{} over {}", "ab".repeat(65), "cd".repeat(512));
+    let newest =
+        format!("witness beta saw a foreign signature at height 6 round 0 prevote: {proof}: R29 Witnessed");
+    let records = eventually("the proof", async || {
         let tail = v1::AuditTailRequest { count: 100, key_id: Some(key.clone()) };
         let records = cluster.operator(leader).audit_tail(tail).await.ok()?.into_inner().records;
-        let summaries: Vec<String> =
-            records.into_iter().filter(|it| it.rule == 29).map(|it| it.summary).collect();
-        (summaries.len() >= 3).then_some(summaries)
+        let count = records.iter().filter(|record| record.summary == newest).count();
+        (count > 0).then_some(count)
     });
-    let proof = format!("{} over {}", "ab".repeat(65), "cd".repeat(512));
-    let expected = [
-        "witness alpha saw 2 signed from height 5, 1 missed from height 7",
-        &format!("witness beta saw a foreign signature at height 6 round 0 prevote: {proof}"),
-        "witness beta saw 1 foreign from height 6",
-    ];
-    assert_eq!(records.await, expected.map(|text| format!("{text}: R29 Witnessed")));
+    assert_eq!(records.await, 1);
     let chain = show(cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
     assert_eq!((chain.signed, chain.missed, chain.foreign, chain.newest_height), (1, 1, 1, Some(7)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_setting_only_a_key_of_rule_version_8_is_frozen_or_blind() {
-    for is_new in [false, true] {
-        let cluster = Cluster::running_with_rules(7 + u32::from(is_new)).await;
-        let key = add_key(&cluster).await;
-        raise_rules(&cluster, usize::from(!is_new)).await;
+async fn without_a_setting_a_key_is_frozen_or_blind() {
+    let cluster = Cluster::running().await;
+    let key = add_key(&cluster).await;
 
-        let silent = v1::ChainReport { uses_default: true, ..Default::default() };
-        tell(
-            &cluster,
-            "beta",
-            &key,
-            v1::ChainReport { blind_by_default: Some("why".into()), ..silent.clone() },
-        )
-        .await;
-        let troubles = show(&cluster, &key).await.0.condition.unwrap().troubles;
-        assert_eq!(troubles.iter().any(|it| it.kind == "witness_blind"), is_new);
+    let silent = v1::ChainReport { uses_default: true, ..Default::default() };
+    let blind = v1::ChainReport { blind_by_default: Some("why".into()), ..silent.clone() };
+    tell(&cluster, "beta", &key, blind).await;
+    let troubles = show(&cluster, &key).await.0.condition.unwrap().troubles;
+    assert!(troubles.iter().any(|it| it.kind == "witness_blind"));
 
-        assert!(is_foreign(&cluster, &key, seen(4, LATER), false).await);
-        assert_eq!(show(&cluster, &key).await.0.state, "active", "the operator chose the alarm");
-        tell(&cluster, "beta", &key, v1::ChainReport { votes: vec![seen(5, LATER)], ..silent }).await;
-        let shown = show(&cluster, &key).await.0;
-        let on_foreign = shown.condition.unwrap().activity.unwrap().chain.unwrap().on_foreign.unwrap();
-        assert_eq!(
-            (&*shown.state, &*on_foreign),
-            if is_new { ("frozen", "freeze") } else { ("active", "alarm") }
-        );
-    }
+    assert!(is_foreign(&cluster, &key, seen(4, LATER), false).await);
+    assert_eq!(show(&cluster, &key).await.0.state, "active", "the operator chose the alarm");
+    tell(&cluster, "beta", &key, v1::ChainReport { votes: vec![seen(5, LATER)], ..silent }).await;
+    let shown = show(&cluster, &key).await.0;
+    let on_foreign = shown.condition.unwrap().activity.unwrap().chain.unwrap().on_foreign.unwrap();
+    assert_eq!((&*shown.state, &*on_foreign), ("frozen", "freeze"));
 }
 
 fn missed(heights: std::ops::Range<u64>) -> Vec<v1::SeenBlock> {
@@ -177,7 +148,7 @@ fn missed(heights: std::ops::Range<u64>) -> Vec<v1::SeenBlock> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_is_asked_for_the_gaps_that_it_can_read_until_they_are_recorded() {
-    let cluster = Cluster::running_with_rules(8).await;
+    let cluster = Cluster::running().await;
     let key = add_key(&cluster).await;
     let gaps_after = async |blocks, gap_blocks| {
         let readable = Some(v1::Heights { start: 200, end: 600 });
@@ -185,9 +156,7 @@ async fn a_witness_is_asked_for_the_gaps_that_it_can_read_until_they_are_recorde
         tell(&cluster, "alpha", &key, report).await.gaps
     };
     gaps_after(missed(1..10), Vec::new()).await;
-    assert_eq!(gaps_after(missed(690..700), missed(200..210)).await, [], "not under rule version 8");
-
-    raise_rules(&cluster, 1).await;
+    gaps_after(missed(690..700), Vec::new()).await;
     assert_eq!(gaps_after(missed(700..701), Vec::new()).await, [v1::Heights { start: 200, end: 600 }]);
     eventually("a smaller gap", async || {
         (gaps_after(Vec::new(), missed(200..400)).await == [v1::Heights { start: 400, end: 600 }])

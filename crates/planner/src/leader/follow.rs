@@ -30,7 +30,7 @@ pub(super) struct Following {
     tried_at: Option<Instant>,
     /// The term of the leader that this node chose, and until when that must last.
     on_probation: Option<(u64, Instant)>,
-    /// Moves in a row that did not last. This node may not see the cause, such as an older agent.
+    /// Moves in a row that did not last. This node may not see the cause, such as an agent that it cannot hear.
     failures: u32,
 }
 
@@ -124,7 +124,7 @@ impl Memory {
         if survey.began < holders.counted_at {
             return Step::Survey;
         }
-        if matches!(voter.heard, Some(heard) if heard.of_signers < survey.own.of_signers) {
+        if voter.heard.of_signers < survey.own.of_signers {
             if now >= elected_at + SETTLING {
                 self.following.tried_at = Some(now);
             }

@@ -9,8 +9,8 @@
 //! 5. be the choice of an operator,
 //! 6. be near the holders.
 //!
-//! Invariant: no move gives up a known higher point for a lower one. An older agent does not say which nodes it
-//! reaches, so a move can still be undone. Each such move doubles the pause before the next one.
+//! Invariant: no move gives up a known higher point for a lower one. A program of others need not say which nodes
+//! it reaches, so a move can still be undone. Each such move doubles the pause before the next one.
 
 mod follow;
 mod suspicion;
@@ -75,8 +75,7 @@ pub struct Survey {
 #[derive(Debug, Clone)]
 pub struct Voter {
     pub region: String,
-    /// `None`: its release does not count them.
-    pub heard: Option<HeardKeys>,
+    pub heard: HeardKeys,
 }
 
 /// For how many keys a node has a session with a process that could sign.
@@ -247,7 +246,7 @@ impl Memory {
         let mut most = (survey.own.of_signers, survey.own.of_agents);
         let mut best = None;
         for id in &facts.candidates {
-            let Some(Voter { heard: Some(heard), .. }) = survey.voters.get(id) else { continue };
+            let Some(Voter { heard, .. }) = survey.voters.get(id) else { continue };
             let merit = (heard.of_signers.saturating_sub(facts.stranded_at(*id)), heard.of_agents);
             if merit > most {
                 most = merit;

@@ -64,8 +64,8 @@ pub enum Stay {
     PrimaryNodeLate { again_at: Instant },
     #[display("the holder or the primary takes no trials")]
     NoTrials,
-    #[display("the agent of the holder takes no order to stop: upgrade it")]
-    OldAgent,
+    #[display("the holder takes no order to stop")]
+    NoStopOrders,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -173,7 +173,7 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
 /// An agent takes no trials. It is ready only while its own checks succeed, so the probation is its record.
 fn return_to_agent(facts: &Facts<'_>, memory: &Memory, primary: &Holder, until: Instant) -> Decision {
     if !facts.can_stop_holder() {
-        return Decision::Keep(Stay::OldAgent);
+        return Decision::Keep(Stay::NoStopOrders);
     }
 
     let cause = Cause::Primary;

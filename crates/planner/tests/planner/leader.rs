@@ -136,7 +136,7 @@ impl Cluster {
                 }
                 Step::Survey => {
                     let voter =
-                        |id| (id, Voter { region: REGIONS[id as usize].into(), heard: Some(self.heard(id)) });
+                        |id| (id, Voter { region: REGIONS[id as usize].into(), heard: self.heard(id) });
                     let voters = self.others().map(voter).collect();
                     let survey =
                         Survey { began: now, ended: now, own: self.heard(self.leader as u64), voters };

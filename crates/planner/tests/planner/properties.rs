@@ -74,8 +74,8 @@ fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
 fn an_identity_lease_returns_to_its_primary_and_leaves_a_running_holder_only_by_its_stop() {
     for seed in seeds() {
         let (mut world, mut random) = (World::new(seed), SplitMix::new(seed));
-        let age = pick(&mut random, &["old", "new", "new"]);
-        world.command(&format!("agents are {age}"));
+        let conduct = pick(&mut random, &["ignore", "obey", "obey"]);
+        world.command(&format!("agents {conduct}"));
         world.command("blocks take 12000 ms");
         for _ in 0..random.below(10) {
             let name = pick(&mut random, &NAMES);
@@ -100,7 +100,7 @@ fn an_identity_lease_returns_to_its_primary_and_leaves_a_running_holder_only_by_
         let primary = NAMES.into_iter().find(|name| *name != holder).unwrap();
         world.command(&format!("primary {primary}"));
         world.command("run 200 blocks");
-        assert_eq!(world.holder(), if age == "new" { primary } else { &holder }, "{}", world.transcript);
+        assert_eq!(world.holder(), if conduct == "obey" { primary } else { &holder }, "{}", world.transcript);
     }
 }
 

@@ -97,7 +97,6 @@ impl<'a> KeyLook<'a> {
         sessions.read(|sessions| {
             cluster.state.read(|applied| {
                 let view = View::new(sessions, settings, &applied.state, now);
-                let rules = applied.state.rule_version();
                 let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
                 let witnesses = self.monitor.witnesses.lock();
                 let mut others = Vec::new();
@@ -113,7 +112,7 @@ impl<'a> KeyLook<'a> {
                     let facts = KeyFacts {
                         others: &others,
                         unapproved: unapproved.as_deref(),
-                        ..self.facts(&view, &lease, rules)
+                        ..self.facts(&view, &lease)
                     };
                     let history = histories.entry(key).or_insert_with(|| {
                         let is_added = knew_all_keys && record.chain.protocol() == Protocol::Cometbft;
@@ -149,7 +148,7 @@ impl<'a> KeyLook<'a> {
         });
     }
 
-    fn facts<'b>(&'b self, view: &View<'b>, lease: &Facts<'b>, rules: u32) -> KeyFacts<'b> {
+    fn facts<'b>(&'b self, view: &View<'b>, lease: &Facts<'b>) -> KeyFacts<'b> {
         let Facts { key, record, .. } = *lease;
         let holder = record.holder.as_ref();
         let alarm = |kind| Some(self.open.alarms.get(&(key, kind))?.severity);
@@ -158,7 +157,6 @@ impl<'a> KeyLook<'a> {
             record,
             duplicate: None,
             viewpoint: self.viewpoint,
-            rules,
             is_all_paused: view.is_all_paused,
             holder: holder.map(|holder| SignerFacts {
                 is_ready: lease.ready_process(&holder.signer).is_some(),
@@ -257,7 +255,6 @@ fn signer<'a>(
         is_ready: false,
         is_announced: false,
         is_in_maintenance: view.in_maintenance.contains(name),
-        release: session.and_then(Session::release),
         disk_failed: session.is_some_and(|session| session.report.disk_failed),
         client_asks: session.and_then(|session| session.report.client_asks),
         report: session.and_then(|session| session.report.keys.get(&key)),

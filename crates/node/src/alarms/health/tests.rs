@@ -161,7 +161,7 @@ async fn a_disk_that_fails_is_an_error_until_it_works_again() {
 
 #[tokio::test]
 async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
-    let node = LoneNode::with_rules(5).await;
+    let node = LoneNode::with_rules(interlock_core::book::RULES_NEWEST - 1).await;
     let alpha = holder("alpha", 1);
     node.connect(&alpha, &[], report(None));
     let fork = ForkReport {
@@ -181,9 +181,9 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
 
 /// Bug: with an open window, a program that waits for the lease never counted as a ready standby.
 #[tokio::test]
-async fn a_second_protocol_is_a_problem_but_a_program_without_requests_is_none() {
-    let node = LoneNode::with_rules(7).await;
-    let record = node.record(node.add_keys(1, Policy::default()).await[0]);
+async fn a_program_without_requests_is_no_problem() {
+    let node = LoneNode::leader().await;
+    let record = crate::placement::testing::record(None, None);
     let add = AddKey {
         name: "own".parse().unwrap(),
         chain: ChainIdentity::Generic(record.chain.name().parse().unwrap()),
@@ -207,8 +207,7 @@ async fn a_second_protocol_is_a_problem_but_a_program_without_requests_is_none()
     for name in ["alpha", "beta"] {
         node.connect(&holder(name, 2), &[key], report(None));
     }
-    let kinds: Vec<Kind> = problems_at(&node, key, now).iter().map(|problem| problem.kind).collect();
-    assert_eq!(kinds, [Kind::TwoProtocols]);
+    assert_eq!(problems_at(&node, key, now), []);
 }
 
 /// A script can add a key, and get its first signature, between two looks.

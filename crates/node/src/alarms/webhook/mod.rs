@@ -20,11 +20,10 @@ use crate::alarms::Alarms;
 use crate::common::audit_wire::summary;
 use crate::common::metrics::WebhookMetrics;
 use crate::common::wall_clock::unix_ms;
-use crate::config::{Format, Webhook};
+use crate::config::Webhook;
 use crate::consensus::cluster::Cluster;
 use crate::sessions::KEYS_AT_ONCE;
 use halts::Halts;
-use interlock_core::book::RULES_WITH_EVENTS;
 use interlock_core::{AuditChain, KeyId, Verdict};
 use interlock_health::Severity;
 use interlock_health::incident::{Change, Notice, Notifier, Style};
@@ -199,7 +198,7 @@ impl AlarmPoster {
         }
         if !self.cluster.raft.is_leader() {
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
-            return self.end_abandoned();
+            return;
         }
 
         let messages = self.alarm_messages(now);
@@ -210,17 +209,6 @@ impl AlarmPoster {
         let mut post = self.new_post();
         self.unsent.take(&mut post, self.messages_max);
         self.send(post);
-    }
-
-    /// Until the rules are raised, the next leader can have an older release. PagerDuty ignores a second end.
-    fn end_abandoned(&mut self) {
-        let Some((_, notifier)) = &mut self.notifier else { return };
-        let may_be_mixed =
-            self.cluster.state.read(|applied| applied.state.rule_version()) <= RULES_WITH_EVENTS;
-        if may_be_mixed && self.settings.format == Format::PagerDuty && self.posts.capacity() > 0 {
-            let news = notifier.end_abandoned(&self.alarms.known());
-            self.send(Post { messages: self.messages(news), ..self.new_post() });
-        }
     }
 
     fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
@@ -234,8 +222,7 @@ impl AlarmPoster {
 
         // Only the log starts and ends an alarm, because the next leader knows nothing else. A leader that is cut off
         // finds all signers silent, and no one would end those alarms. It reports only that it has no majority.
-        let has_trail = self.cluster.state.read(|applied| applied.state.trail().is_some());
-        let open = alarms.with_incidents(|it| Arc::clone(if has_trail { it.logged() } else { it.open() }));
+        let open = alarms.with_incidents(|it| Arc::clone(it.logged()));
         let (Some((_, notifier)), Some(open)) = (&mut self.notifier, open) else { return Vec::new() };
 
         let news = self.settings.as_audience(|audience| notifier.tick(&open, audience, now));

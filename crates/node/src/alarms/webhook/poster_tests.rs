@@ -4,7 +4,6 @@ use super::*;
 use crate::config::Receiver;
 use crate::placement::testing::{CLUSTER, command, freeze, reason, set_paused};
 use crate::test_services::LoneNode;
-use interlock_core::events::Note;
 use interlock_core::{Action, Policy};
 use interlock_health::Kind;
 use std::collections::BTreeSet;
@@ -40,18 +39,7 @@ fn unfreeze(expected_version: u64) -> Action {
 
 async fn raise(node: &LoneNode, key: KeyId) {
     raise_unlogged(node, key);
-    record(node).await;
-}
-
-/// Two rounds of the recorder: one writes to the log, and one sees that.
-async fn record(node: &LoneNode) {
-    for _ in 0..2 {
-        let logged: Vec<_> = node
-            .state
-            .read(|it| it.state.trail().iter().flat_map(|it| it.alarms.values().cloned()).collect());
-        let records = node.health.alarms.unlogged(&logged).into_iter();
-        node.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
-    }
+    node.log_alarms().await;
 }
 
 fn raise_unlogged(node: &LoneNode, key: KeyId) {
@@ -212,7 +200,7 @@ async fn only_the_log_starts_and_ends_an_alarm() {
 
     node.health.alarms.find(&[]);
     assert_eq!(look().await, [""; 0]);
-    record(&node).await;
+    node.log_alarms().await;
     assert_eq!(look().await, ["alarm_over key-0"]);
 }
 
@@ -233,6 +221,6 @@ async fn each_end_says_that_its_key_is_retired() {
 
     node.apply(key, Action::Retire { expected_version: 2, reason: reason("sold") }).await;
     node.health.alarms.find(&[]);
-    record(&node).await;
+    node.log_alarms().await;
     assert_eq!(chat().await.matches("Key retired: key-0").count(), 2);
 }

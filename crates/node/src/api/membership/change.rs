@@ -20,7 +20,7 @@ pub(super) async fn step(
     MembershipService { cluster, asker, proposer, .. }: &MembershipService,
     who: &Identity,
     goal: &Goal,
-) -> Result<(Stage, Vec<u64>), Status> {
+) -> Result<Stage, Status> {
     cluster.linearizable().await?;
     let own = cluster.local.node_id;
     let Some((view, seen)) = view(&cluster.raft, asker.peers.steady.members()) else {
@@ -28,20 +28,19 @@ pub(super) async fn step(
     };
     let step = next_step(&view, goal).map_err(|refused| refusal(&refused))?;
     let stage = match &step {
-        Step::Stay(stage) => return Ok((*stage, Vec::new())),
+        Step::Stay(stage) => return Ok(*stage),
         Step::Nodes(_, stage) | Step::Voters(_, stage) => *stage,
     };
-    let unchecked = match Proposal::of(&view.membership, &step) {
-        Some(proposal) => check_links(asker, &proposal).await.map_err(|refused| refusal(&refused))?,
-        None => Vec::new(),
-    };
+    if let Some(proposal) = Proposal::of(&view.membership, &step) {
+        check_links(asker, &proposal).await.map_err(|refused| refusal(&refused))?;
+    }
     let has_pages =
         cluster.state.read(|applied| applied.state.trail().is_some_and(|it| !it.outline.full.is_empty()));
     if let (Goal::Voters { join: Some((id, node)), .. }, Stage::Joint, true) = (goal, stage, has_pages) {
         // Otherwise the events would leave with the last old node.
         let behind = asker.page_source(*id, node)?.ask(None).await.map_or(u64::MAX, |it| it.pages_behind);
         if behind > 0 {
-            return Ok((Stage::CatchingUp { behind }, unchecked));
+            return Ok(Stage::CatchingUp { behind });
         }
     }
 
@@ -58,7 +57,7 @@ pub(super) async fn step(
     // The event comes first, because a leader that has removed itself can write none.
     proposer.note_act(who, Act::MembersChange, &describe(goal, stage)).await.map_err(no_verdict)?;
     tracing::info!(?step, "membership change started");
-    in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| (stage, unchecked))
+    in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| stage)
 }
 
 fn describe(goal: &Goal, stage: Stage) -> String {
@@ -79,19 +78,15 @@ fn describe(goal: &Goal, stage: Stage) -> String {
     format!("{goal} (step: {step})")
 }
 
-/// Asks each future voter which addresses it reaches. Returns the voters that cannot report this.
-async fn check_links(asker: &PeerAsker, proposal: &Proposal) -> Result<Vec<u64>, Refused> {
+/// Asks each future voter which addresses it reaches.
+async fn check_links(asker: &PeerAsker, proposal: &Proposal) -> Result<(), Refused> {
     let reports = proposal
         .voters()
         .map(|(id, address)| async move { (id, asker.report_of(id, address, &proposal.probes).await) });
     let reports = join_all(reports).await.into_iter().collect();
-    let unchecked = proposal.judge(&reports).inspect_err(|refused| {
+    proposal.judge(&reports).inspect_err(|refused| {
         tracing::warn!(%refused, probes = ?proposal.probes, ?reports, "membership change refused");
-    })?;
-    if !unchecked.is_empty() {
-        tracing::warn!(?unchecked, "these voters run an older release: assuming that they reach the others");
-    }
-    Ok(unchecked)
+    })
 }
 
 async fn in_time(
@@ -121,8 +116,7 @@ fn refusal(refused: &Refused) -> Status {
         | Refused::AddressTaken { .. }
         | Refused::NoAnswer { .. }
         | Refused::ReachesNoMajority { .. }
-        | Refused::NotReachedByMajority { .. }
-        | Refused::OlderRelease { .. } => MembersRefusal::Address,
+        | Refused::NotReachedByMajority { .. } => MembersRefusal::Address,
     };
     kind.status(&refused.to_string())
 }

@@ -15,7 +15,7 @@ use crate::consensus::membership::{Goal, Stage, highest_id, view};
 use crate::consensus::proposer::Proposer;
 use crate::consensus::raft::PeerAsker;
 use change::{retry, step};
-use interlock_core::book::{Book, RULES_WITH_REPORTS};
+use interlock_core::book::Book;
 use interlock_core::events::Act;
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
@@ -89,11 +89,7 @@ async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberL
     }
 }
 
-/// A client that knows of an ancestor uses only nodes that tell their members. Older nodes cannot.
 fn ancestor_ids(book: &Book) -> Vec<Vec<u8>> {
-    if book.rules() < RULES_WITH_REPORTS {
-        return Vec::new();
-    }
     book.replaced_clusters().iter().map(|cluster| cluster.0.to_vec()).collect()
 }
 
@@ -163,7 +159,7 @@ fn parse_goal(request: &v1::ChangeMembersRequest) -> Result<Goal, Status> {
     })
 }
 
-fn stage_to_wire(stage: Stage, unchecked_node_ids: Vec<u64>) -> v1::ChangeMembersResponse {
+fn stage_to_wire(stage: Stage) -> v1::ChangeMembersResponse {
     let (stage, behind_entries) = match stage {
         Stage::Prepared => (v1::ChangeStage::Prepared, 0),
         Stage::Learner => (v1::ChangeStage::Learner, 0),
@@ -172,7 +168,7 @@ fn stage_to_wire(stage: Stage, unchecked_node_ids: Vec<u64>) -> v1::ChangeMember
         Stage::NewVoters => (v1::ChangeStage::NewVoters, 0),
         Stage::Done => (v1::ChangeStage::Done, 0),
     };
-    let link_check = Some(v1::LinkCheck { unchecked_node_ids });
+    let link_check = Some(v1::LinkCheck::default());
     v1::ChangeMembersResponse { stage: stage.into(), behind_entries, link_check }
 }
 
@@ -215,8 +211,8 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
-        let (stage, unchecked) = step(self, &who, &goal).await?;
-        Ok(Response::new(stage_to_wire(stage, unchecked)))
+        let stage = step(self, &who, &goal).await?;
+        Ok(Response::new(stage_to_wire(stage)))
     }
 
     async fn transfer_leader(

@@ -33,8 +33,7 @@ pub(super) fn why_not_stoppable(shared: &Shared, key: KeyId, record: &KeyRecord)
     with_choice(shared, (key, record), false, |Choice { facts, .. }| match facts.holder() {
         _ if facts.can_stop_holder() => None,
         Some(holder) if facts.is_live(holder) => Some(format!(
-            "the agent of {signer} is too old to take an order to stop: upgrade it, or run \
-             `systemctl kill -s USR1 --kill-whom=main interlock-agent` on its host"
+            "the program of {signer} takes no order to stop: stop its validator, and let it return the lease"
         )),
         _ => Some(format!("{signer} is unreachable, so it cannot confirm a stop")),
     })

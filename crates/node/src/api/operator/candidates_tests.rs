@@ -133,24 +133,24 @@ async fn only_a_complete_attestation_takes_an_identity_lease_before_its_time() {
     assert_eq!((moved.drain(), node.record(key).holder), (v1::DrainOutcome::NotAsked, Some(beta)));
 }
 
-fn renewal(key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> v1::RenewRequest {
+fn renewal(key: KeyId, agent: &Holder, fit: bool, obeys: bool) -> v1::RenewRequest {
     v1::RenewRequest {
         cluster_id: CLUSTER.0.to_vec(),
         key_id: key.0.to_vec(),
         incarnation: agent.incarnation.0.to_vec(),
         health: Some(v1::KeyHealth { fit, node_connected: fit, ..Default::default() }),
-        takes_stop_orders: is_new,
+        takes_stop_orders: obeys,
         ..Default::default()
     }
 }
 
 /// Returns whether the agent must stop.
-async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, is_new: bool) -> bool {
-    let request = renewal(key, agent, fit, is_new);
+async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, obeys: bool) -> bool {
+    let request = renewal(key, agent, fit, obeys);
     unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
 }
 
-/// Without the region, a lost site pages once more for its agents. Without the version, no operator sees an old agent.
+/// Without the region, a lost site pages once more for its agents. Without the version, no operator sees which agent needs an upgrade.
 #[tokio::test]
 async fn an_agent_has_the_region_and_the_version_of_its_renewal() {
     let ((node, key), alpha) = (held(Policy::default()).await, holder("alpha", 1));
@@ -166,22 +166,22 @@ async fn an_agent_has_the_region_and_the_version_of_its_renewal() {
 #[tokio::test]
 async fn an_identity_lease_stays_without_a_ready_standby_or_a_confirmed_stop() {
     let (alpha, beta) = (holder("alpha", 1), holder("beta", 1));
-    // The time limit, whether the agent of alpha is new, whether beta is ready, force, and the cause.
-    for (ttl_ms, is_new, is_ready, force, cause) in [
+    // The time limit, whether alpha obeys an order to stop, whether beta is ready, force, and the cause.
+    for (ttl_ms, obeys, is_ready, force, cause) in [
         (600_000, true, false, false, "see the log of its agent"),
         (600_000, true, false, true, "see the log of its agent"),
-        (600_000, false, true, false, "too old to take an order to stop"),
-        (600_000, false, true, true, "too old to take an order to stop"),
+        (600_000, false, true, false, "takes no order to stop"),
+        (600_000, false, true, true, "takes no order to stop"),
         (2_000, true, true, true, "did not confirm its stop"),
     ] {
         let (node, key) = held(Policy { lease_ttl_ms: Some(ttl_ms), ..Policy::default() }).await;
-        renew(&node, key, &alpha, true, is_new).await;
+        renew(&node, key, &alpha, true, obeys).await;
         renew(&node, key, &beta, is_ready, true).await;
         let agents = async {
             loop {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 assert!(!renew(&node, key, &beta, is_ready, true).await);
-                assert!(!renew(&node, key, &alpha, true, is_new).await || (is_new && is_ready));
+                assert!(!renew(&node, key, &alpha, true, obeys).await || (obeys && is_ready));
             }
         };
         let answer = tokio::select! {

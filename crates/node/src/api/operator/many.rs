@@ -30,15 +30,13 @@ pub(super) fn share(command: &mut Command) {
 }
 
 pub(super) async fn propose(shared: &Shared, commands: Vec<Command>) -> Result<v1::ChangesResponse, Status> {
-    propose_with(&shared.proposer, shared, commands).await
+    propose_with(&shared.proposer, commands).await
 }
 
 pub(super) async fn propose_with(
     proposer: &Proposer,
-    shared: &Shared,
     commands: Vec<Command>,
 ) -> Result<v1::ChangesResponse, Status> {
-    commands.iter().try_for_each(|command| super::signer_support::check(shared, command))?;
     let keys: Vec<KeyId> = commands.iter().map(|command| command.key).collect();
     response(keys, proposer.propose_each(commands).await)
 }

@@ -13,9 +13,9 @@ mod explain;
 mod exports;
 mod failover;
 mod keys;
+mod lease_support;
 mod many;
 mod rules;
-mod signer_support;
 pub(super) mod status;
 
 #[cfg(test)]
@@ -34,7 +34,6 @@ use crate::api::request::find_key;
 use crate::api::team::{self, Targets, Team};
 use crate::common::audit_wire::encoded_record_to_wire;
 use failover::failover_to_the_end;
-use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::command::OldCluster;
 use interlock_core::{Action, Command, KeyId, LogPosition, Protocol, Reason};
 use interlock_proto::v1::operator_server::Operator;
@@ -77,8 +76,7 @@ impl OperatorService {
     }
 
     /// Returns the command that adds a key. A known key keeps what the request leaves to a default, because defaults
-    /// change. Data about a removal is left out if the rules in force do not know it. Data about an old cluster is left
-    /// out if there is none.
+    /// change. Data about an old cluster is left out if there is none.
     fn add_key_command(&self, request: &v1::AddKeyRequest, who: &Identity) -> Result<Command, Status> {
         let mut command = request.parse(who, self.shared.local.cluster)?;
         let Action::AddKey(add) = &mut command.action else { return Ok(command) };
@@ -89,9 +87,6 @@ impl OperatorService {
             }
             if add.chain.protocol() == Protocol::Tezos {
                 add.policy.shared |= known.is_some_and(|known| known.shared);
-            }
-            if applied.state.rule_version() < RULES_WITH_SEEN_REMOVALS {
-                add.removed_version = None;
             }
             if add.old_cluster == Some(OldCluster::NeverNamed) && !applied.state.book().takes_reports() {
                 add.old_cluster = Some(OldCluster::Never);
@@ -110,8 +105,8 @@ impl OperatorService {
         }
     }
 
-    /// Returns the command that changes the settings of a key. Clients from before shared keys send all settings that
-    /// they know. That must not remove the signers of a shared key.
+    /// Returns the command that changes the settings of a key. A shared key stays shared without `unshare`, so that
+    /// a program that sets only another value does not stop its signers.
     fn set_policy_command(&self, request: &v1::SetPolicyRequest, who: &Identity) -> Result<Command, Status> {
         let mut command = request.parse(who, self.shared.local.cluster)?;
         let key = command.key;
@@ -147,7 +142,7 @@ impl OperatorService {
     }
 
     async fn propose(&self, command: Command) -> Reply<v1::ChangeResponse> {
-        signer_support::check(&self.shared, &command)?;
+        lease_support::check(&self.shared, &command)?;
         let key = command.key;
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         many::change(key, &verdict).map(Response::new)
@@ -159,7 +154,6 @@ impl Operator for OperatorService {
     async fn add_key(&self, request: Request<v1::AddKeyRequest>) -> Reply<v1::ChangeResponse> {
         let who = self.admit(&request, CHANGE).await?;
         let command = self.add_key_command(request.get_ref(), &who)?;
-        signer_support::check(&self.shared, &command)?;
         let key = command.key;
         let verdict = self.shared.proposer.by(&who).propose_each(vec![command]).await.remove(0);
         many::change(key, &verdict.map_err(no_verdict)?).map(Response::new)
@@ -172,7 +166,7 @@ impl Operator for OperatorService {
         if shared {
             commands.iter_mut().for_each(many::share);
         }
-        many::propose_with(&self.shared.proposer.by(&who), &self.shared, commands).await.map(Response::new)
+        many::propose_with(&self.shared.proposer.by(&who), commands).await.map(Response::new)
     }
 
     async fn removed_versions(

@@ -5,7 +5,6 @@ use super::keys::KeyChange as _;
 use crate::placement::testing::{CLUSTER, acquire, freeze, holder, reason, report, set_paused};
 use crate::sessions::KeyReport;
 use crate::test_services::{LoneNode, from};
-use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::generic::GenericClaim;
 use interlock_core::{Action, Claim, KeyId, KeyState, Policy};
 use interlock_proto::v1::change_response::Outcome;
@@ -99,16 +98,15 @@ async fn a_key_that_is_added_after_a_restore_signs_only_after_a_statement_about_
 }
 
 #[tokio::test]
-async fn statements_that_the_rules_in_force_do_not_need_keep_no_key_out() {
-    let node = LoneNode::with_rules(RULES_WITH_SEEN_REMOVALS - 1).await;
-    let key = added(&node, v1::AddKeyRequest { covers_old_cluster: true, ..add(1) }).await;
-    assert!(is_done(operator(&node).remove_key(ops(change(key, 1))).await.unwrap().get_ref()));
-    added(&node, v1::AddKeyRequest { removed_version: Some(2), never_in_old_cluster: true, ..add(1) }).await;
+async fn a_statement_about_an_old_cluster_keeps_no_key_out_of_a_first_cluster() {
+    let node = LoneNode::leader().await;
+    added(&node, v1::AddKeyRequest { covers_old_cluster: true, ..add(1) }).await;
+    added(&node, v1::AddKeyRequest { never_in_old_cluster: true, ..add(2) }).await;
 }
 
 #[tokio::test]
 async fn a_removed_key_is_added_again_only_with_its_own_version() {
-    let node = LoneNode::with_rules(RULES_WITH_SEEN_REMOVALS).await;
+    let node = LoneNode::leader().await;
     let key = added(&node, add(2)).await;
     operator(&node).remove_key(ops(change(key, 1))).await.unwrap();
     let asked = ops(v1::RemovedVersionsRequest { keys: vec![add(1), add(2), add(3)] });
@@ -232,8 +230,8 @@ async fn a_node_that_does_not_lead_reads_and_changes_no_key() {
 }
 
 #[tokio::test]
-async fn a_follower_saves_no_backup_under_a_rule_version_without_events() {
-    let follower = LoneNode::with_rules(7).await.follower().await;
+async fn a_follower_saves_no_backup() {
+    let follower = LoneNode::leader().await.follower().await;
     let refusal = operator(&follower).save_backup(ops(v1::SaveBackupRequest::default())).await.err();
     assert!(refusal.as_ref().and_then(not_committed_of).is_some(), "{refusal:?}");
 }
@@ -313,15 +311,17 @@ async fn a_reader_of_one_key_gets_only_its_events_and_alarms_also_those_that_end
     use futures::TryStreamExt as _;
     use interlock_health::Kind;
     use v1::EventKind::{Alarm, AlarmOver, Change};
-    let node = LoneNode::with_rules(7).await;
+    let node = LoneNode::leader().await;
     let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.health.alarms);
     let found = |kind: Kind| [(keys[0], "key-0", kind, kind.label()), (keys[1], "key-1", kind, kind.label())];
-    alarms.find(&[found(Kind::NoCandidate), found(Kind::SignerTwice)].concat());
-    alarms.find(&found(Kind::SignerTwice));
-    let is_written = || node.audit.summary().last.is_some_and(|last| last.log_index == node.applied_index());
-    crate::test_nodes::eventually("the audit trail", async || is_written().then_some(())).await;
+    for found in
+        [[found(Kind::NoCandidate), found(Kind::SignerTwice)].concat(), found(Kind::SignerTwice).to_vec()]
+    {
+        alarms.find(&found);
+        node.log_alarms().await;
+    }
     for (since_log_index, expected) in
-        [(Some(0), &[Change, Alarm, AlarmOver][..]), (Some(1), &[Change, Alarm])]
+        [(Some(0), &[Change, Alarm, AlarmOver][..]), (Some(node.applied_index() + 1), &[Alarm])]
     {
         let request = v1::EventsRequest { since_log_index, key_id: Some(keys[1].0.to_vec()), follow: false };
         let stream = operator(&node).events(ops(request)).await.unwrap().into_inner();

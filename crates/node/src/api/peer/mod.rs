@@ -177,7 +177,7 @@ impl Raft for PeerService {
             text: problem.text,
         });
         let (problems, region) = (problems.collect(), self.shared.region.clone());
-        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms: None, disk_error, problems, region }))
+        Ok(Response::new(proto::ChainAnswer { chain, presence, disk_error, problems, region }))
     }
 
     async fn event_page(&self, request: Request<proto::EventPageRequest>) -> Reply<proto::EventPageResponse> {

@@ -9,6 +9,7 @@ use crate::consensus::raft::{Peers, append_in, join, wire};
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, from, store};
 use futures::stream::{self, BoxStream, StreamExt as _};
+use interlock_core::book::RULES_NEWEST;
 use interlock_host::Listener;
 use interlock_proto::raft::raft_client::RaftClient;
 use interlock_proto::raft::raft_server::{Raft, RaftServer};
@@ -88,11 +89,16 @@ fn is_rejected(peers: &Peers) -> bool {
 struct FakePeer {
     call: Call,
     answer: Result<proto::Presence, Status>,
+    newest_rules: u32,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
 
 impl FakePeer {
+    fn new(call: Call, answer: Result<proto::Presence, Status>) -> Self {
+        Self { call, answer, newest_rules: RULES_NEWEST }
+    }
+
     fn presence(&self, call: Call) -> Result<Option<proto::Presence>, Status> {
         if call == self.call { self.answer.clone().map(Some) } else { Ok(Some(known_disk())) }
     }
@@ -180,11 +186,14 @@ impl Raft for FakePeer {
     }
 
     async fn known_rules(&self, _: Request<proto::KnownRulesRequest>) -> Answer<proto::KnownRulesResponse> {
-        Ok(Response::new(proto::KnownRulesResponse { newest: 1, presence: self.presence(Call::KnownRules)? }))
+        Ok(Response::new(proto::KnownRulesResponse {
+            newest: self.newest_rules,
+            presence: self.presence(Call::KnownRules)?,
+        }))
     }
 
     async fn event_page(&self, _: Request<proto::EventPageRequest>) -> Answer<proto::EventPageResponse> {
-        Err(Status::unimplemented("as an older release"))
+        Err(Status::unimplemented("no test asks for a page"))
     }
 
     async fn trial(&self, _: Request<proto::TrialRequest>) -> Answer<proto::TrialResponse> {
@@ -258,8 +267,32 @@ async fn assert_call_fails(node: &LoneNode, to: &GuardNode, call: Call, reason: 
 async fn no_answer_of_a_peer_with_an_older_disk_counts() {
     let node = admitted_node().await;
     for call in CALLS_WITH_PRESENCE {
-        let peer = FakePeer { call, answer: Ok(older_disk()) }.serve(&node).await;
+        let peer = FakePeer::new(call, Ok(older_disk())).serve(&node).await;
         assert_call_fails(&node, &peer, call, OLDER_DISK).await;
+    }
+}
+
+#[tokio::test]
+async fn a_peer_before_release_0_4_is_refused_until_it_restarts_and_no_node_stops() {
+    const TOO_OLD: &str = "guard node 1 runs a release before 0.4.0: upgrade all";
+    for first_call in [Call::Introduce, Call::CompareChain] {
+        let node = admitted_node().await;
+        let old = FakePeer { newest_rules: 8, ..FakePeer::new(first_call, Ok(known_disk())) };
+        let old = old.serve(&node).await;
+        let is_refused =
+            async || Box::pin(send(&node, &old, first_call)).await?.contains(TOO_OLD).then_some(());
+        eventually("the refusal", is_refused).await;
+        for call in CALLS_WITH_PRESENCE {
+            assert_call_fails(&node, &old, call, TOO_OLD).await;
+        }
+
+        // The peer gets this answer to each of its requests.
+        let refusal = node.peers.accept_presence(1, Some(&known_disk())).unwrap_err();
+        assert!(refusal.message().starts_with(TOO_OLD), "{refusal:?}");
+        node.peers.stop_if_answer_refuses(&refusal);
+        node.peers.admission.check().unwrap();
+
+        node.peers.accept_presence(1, Some(&presence(2, 10))).unwrap();
     }
 }
 
@@ -269,7 +302,7 @@ async fn a_node_stops_if_any_answer_rejects_its_data() {
         let node = admitted_node().await;
         node.peers.accept_presence(2, Some(&known_disk())).unwrap();
         let rejection = node.peers.accept_presence(2, Some(&older_disk())).unwrap_err();
-        let peer = FakePeer { call, answer: Err(rejection) }.serve(&node).await;
+        let peer = FakePeer::new(call, Err(rejection)).serve(&node).await;
         assert_call_fails(&node, &peer, call, OLDER_DISK).await;
         assert!(is_rejected(&node.peers), "{call:?}");
     }
@@ -279,7 +312,7 @@ async fn a_node_stops_if_any_answer_rejects_its_data() {
 async fn a_probe_checks_the_data_of_both_nodes() {
     let node = admitted_node().await;
     let assert_error = async |answer, reason: &str| {
-        let address = FakePeer { call: Call::Introduce, answer }.serve(&node).await.peer_address;
+        let address = FakePeer::new(Call::Introduce, answer).serve(&node).await.peer_address;
         let probes = [proto::Probe { node_id: 1, address, ..Default::default() }];
         eventually(reason, async || {
             let result = node.asker.probe(&probes).await.remove(0);
@@ -296,7 +329,7 @@ async fn a_probe_checks_the_data_of_both_nodes() {
 #[tokio::test]
 async fn a_node_that_is_not_admitted_sends_no_message_of_consensus() {
     let node = LoneNode::leader().await;
-    let peer = FakePeer { call: Call::Append, answer: Ok(known_disk()) }.serve(&node).await;
+    let peer = FakePeer::new(Call::Append, Ok(known_disk())).serve(&node).await;
     for call in [Call::Append, Call::AppendStream, Call::Vote, Call::PreVote, Call::InstallSnapshot] {
         assert_call_fails(&node, &peer, call, NOT_ADMITTED).await;
     }
@@ -305,7 +338,7 @@ async fn a_node_that_is_not_admitted_sends_no_message_of_consensus() {
 #[tokio::test]
 async fn an_open_stream_sends_nothing_after_the_node_was_rejected() {
     let node = admitted_node().await;
-    let to = FakePeer { call: Call::Append, answer: Ok(known_disk()) }.serve(&node).await;
+    let to = FakePeer::new(Call::Append, Ok(known_disk())).serve(&node).await;
     let mut peer = node.network().dial(1, &to);
     let mut heartbeat = async || {
         let vote = Vote::new_committed(1, 1);

@@ -3,7 +3,7 @@
 use crate::api::Shared;
 use crate::api::answer::no_verdict;
 use interlock_core::{Command, SignerId, Verdict};
-use interlock_proto::{CHANGES_MAX, reports_from_wire, v1};
+use interlock_proto::{CHANGES_MAX, report_commands, v1};
 use tonic::Status;
 
 /// Answers only if every report has an outcome. Otherwise the signer repeats the call, which is harmless.
@@ -19,8 +19,7 @@ pub(super) async fn serve(
         )));
     }
     shared.linearizable().await?;
-    let commands =
-        reports_from_wire(signer, request, shared.state.read(|applied| applied.state.rule_version()))?;
+    let commands = report_commands(signer, request)?;
     let takes_reports = shared.state.read(|applied| applied.state.book().takes_reports());
     let mut refusals = Vec::new();
     if takes_reports {

@@ -6,6 +6,7 @@
 use crate::api::Shared;
 use crate::api::outlet::{EventSender, Events, Gone};
 use crate::api::signer::key_updates::KeyUpdates;
+use crate::common::old_release;
 use crate::common::stopping::stopped;
 use crate::config::REGION_BYTES_MAX;
 use crate::placement::drain::DrainRequest;
@@ -291,8 +292,10 @@ impl Session {
             return Err("only heartbeats follow Hello".to_owned());
         };
         self.check_alone(Instant::now())?;
-        // Before the keys: a process with keys and without a report counts as an old release.
         if let Some(report) = &heartbeat.report {
+            if let Err(refusal) = old_release::check_signer(&self.holder.signer, report.version.as_deref()) {
+                return Err(self.end_with(refusal));
+            }
             let report = signer_report_from_wire(report).map_err(|error| error.to_string())?;
             let with_shares = report.keys.iter().filter(|(_, it)| it.shares.is_some());
             self.split_keys = with_shares.map(|(key, _)| *key).collect();
@@ -300,8 +303,7 @@ impl Session {
             self.shared.sessions.report(&self.holder, report);
         }
         if let Err(status) = self.change_keys(&heartbeat, inbox) {
-            self.events.end(status.clone());
-            return Err(status.message().to_owned());
+            return Err(self.end_with(status));
         }
         let mut parts = heartbeat.keys.chunks(KEYS_AT_ONCE);
         // A heartbeat without keys also shows that the process is alive.
@@ -326,6 +328,13 @@ impl Session {
         }
         let has_late_approvals = !self.approvals_can_wait && !self.approved.is_empty();
         self.acknowledge(heartbeat.sequence, !heartbeat.needs_no_ack || has_late_approvals).await
+    }
+
+    /// Tells the signer why its session ends. Returns the reason for the log.
+    fn end_with(&mut self, status: Status) -> String {
+        let reason = status.message().to_owned();
+        self.events.end(status);
+        reason
     }
 
     fn can_wait(&self, key: KeyId) -> bool {

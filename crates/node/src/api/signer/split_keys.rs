@@ -5,7 +5,6 @@ use crate::api::answer::no_verdict;
 use crate::api::signer::pace::Pace;
 use crate::common::wall_clock::unix_ms;
 use crate::sessions::of_signer;
-use interlock_core::book::RULES_WITH_SPLITS;
 use interlock_core::{Action, Command, Denial, Intent, Protocol, SignerId, Verdict};
 use interlock_proto::{cluster_id, key_id, key_to_wire, share_from_wire, v1};
 use std::sync::PoisonError;
@@ -26,18 +25,17 @@ pub(super) async fn set_share(
         let found = shared.state.read(|applied| {
             let record = applied.state.key(key)?;
             let has_key = record.is_registered(&signer) && record.chain.protocol() == Protocol::Cometbft;
-            has_key.then(|| (record.clone(), applied.state.rule_version()))
+            has_key.then(|| record.clone())
         });
         found.ok_or_else(|| Status::permission_denied(format!("signer {signer} has no CometBFT key {key}")))
     };
-    let (record, rules) = read()?;
-    if rules >= RULES_WITH_SPLITS && record.share_of(&signer) != share {
+    if read()?.share_of(&signer) != share {
         let command = Command { cluster, key, action: Action::SetShare { signer: signer.clone(), share } };
         if let Verdict::Denied(denial) = shared.proposer.propose(command).await.map_err(no_verdict)? {
             return Err(Status::failed_precondition(denial.to_string()));
         }
     }
-    Ok(v1::SetShareResponse { key: Some(key_to_wire(key, &read()?.0)) })
+    Ok(v1::SetShareResponse { key: Some(key_to_wire(key, &read()?)) })
 }
 
 /// Refuses an approval of a split key that is too far ahead. It is not proposed then.

@@ -49,6 +49,7 @@ impl ChainAsker {
         let answer = peers.answer(client.compare_chain(with_timeout(question, TIMEOUT)).await)?;
         metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
         peers.accept_presence(target, answer.presence.as_ref())?;
+        self.network.dial(target, node).check_release(answer.presence.as_ref()).await?;
         let problems = answer.problems.iter().filter_map(|problem| {
             let (severity, kind) = (Severity::from_name(&problem.severity), Kind::from_label(&problem.kind)?);
             Some(Problem::new(severity, kind, &Subject::Node(target), one_line(&problem.text)))

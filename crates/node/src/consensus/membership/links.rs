@@ -15,8 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) enum Report {
     /// The leader got no answer, for this reason.
     Unreachable(String),
-    /// The voter answered, but its release cannot run probes.
-    OlderRelease,
     /// One result for each probe, in the same order.
     Results(Vec<Result<(), String>>),
 }
@@ -66,8 +64,8 @@ impl Proposal {
         peer_probes.map(|probe| (probe.node_id, probe.address.as_str()))
     }
 
-    /// Accepts or refuses the step. Returns the voters whose links are unknown, and were assumed to work.
-    pub(crate) fn judge(&self, reports: &BTreeMap<u64, Report>) -> Result<Vec<u64>, Refused> {
+    /// Accepts or refuses the step.
+    pub(crate) fn judge(&self, reports: &BTreeMap<u64, Report>) -> Result<(), Refused> {
         let links: Links = reports.keys().map(|id| (*id, self.reached_by(*id, reports))).collect();
         for (index, probe) in self.probes.iter().enumerate().filter(|(_, probe)| probe.is_new) {
             check_answer(index, probe, reports)?;
@@ -82,16 +80,13 @@ impl Proposal {
                 links: links.iter().map(describe).collect::<Vec<_>>().join(", "),
             });
         }
-        let older = reports.iter().filter(|(_, report)| matches!(report, Report::OlderRelease));
-        Ok(older.map(|(id, _)| *id).collect())
+        Ok(())
     }
 
     /// The voters that node `id` reaches, including itself. Empty if it did not answer the leader.
     fn reached_by(&self, id: u64, reports: &BTreeMap<u64, Report>) -> BTreeSet<u64> {
-        let answers = |id: &u64| !matches!(reports.get(id), None | Some(Report::Unreachable(_)));
         match reports.get(&id) {
             None | Some(Report::Unreachable(_)) => BTreeSet::new(),
-            Some(Report::OlderRelease) => reports.keys().copied().filter(answers).collect(),
             Some(Report::Results(results)) => {
                 let results = self.probes.iter().zip(results);
                 let reached = results.filter(|(probe, result)| !probe.is_client_address && result.is_ok());
@@ -139,7 +134,6 @@ fn check_answer(index: usize, probe: &Probe, reports: &BTreeMap<u64, Report>) ->
     let answered =
         |report: &Report| matches!(report, Report::Results(all) if all.get(index) == Some(&Ok(())));
     let cause = match reports.get(&id) {
-        Some(Report::OlderRelease) => return Err(Refused::OlderRelease { id }),
         Some(Report::Unreachable(cause)) => Some(cause.clone()),
         Some(Report::Results(_)) if reports.values().any(answered) => return Ok(()),
         Some(Report::Results(own)) => own.get(index).cloned().and_then(Result::err),

@@ -31,7 +31,6 @@ struct Network {
     stopped: BTreeSet<u64>,
     /// The first node cannot open a connection to the second one.
     blocked: BTreeSet<(u64, u64)>,
-    older: BTreeSet<u64>,
 }
 
 impl Network {
@@ -40,7 +39,6 @@ impl Network {
         let one_link_in = [3, 6, 20][usize::try_from(random.below(3)).unwrap()];
         for from in 1..=highest {
             network.stopped.extend((random.below(10) == 0).then_some(from));
-            network.older.extend((random.below(20) == 0).then_some(from));
             let targets = (1..=highest).filter(|to| *to != from && random.below(one_link_in) == 0);
             network.blocked.extend(targets.map(|to| (from, to)));
         }
@@ -81,8 +79,6 @@ impl Network {
             };
             if id != leader && !self.connects(leader, id, address, "7400") {
                 Report::Unreachable(String::new())
-            } else if id != leader && self.older.contains(&id) {
-                Report::OlderRelease
             } else {
                 Report::Results(proposal.probes.iter().map(run).collect())
             }
@@ -117,7 +113,6 @@ fn any_goal(random: &mut Random, membership: &Membership, typos: bool) -> Goal {
 
 /// Takes steps as the leader does, and checks the promise after each. Returns whether the goal was reached.
 fn change(network: &Network, leader: u64, membership: &mut Membership, goal: &Goal, seed: u64) -> bool {
-    let mut is_checked = true;
     loop {
         let ids = membership.nodes().map(|(id, _)| *id);
         let heard: BTreeSet<u64> = ids.filter(|id| network.reaches(membership, leader, *id)).collect();
@@ -128,10 +123,10 @@ fn change(network: &Network, leader: u64, membership: &mut Membership, goal: &Go
             Ok(step) => step,
             Err(_) => return false,
         };
-        if let Some(proposal) = Proposal::of(membership, &step) {
-            let Ok(unchecked) = proposal.judge(&network.reports(leader, &proposal)) else { return false };
-            assert!(unchecked.iter().all(|id| network.older.contains(id)), "seed {seed}");
-            is_checked &= unchecked.is_empty();
+        if let Some(proposal) = Proposal::of(membership, &step)
+            && proposal.judge(&network.reports(leader, &proposal)).is_err()
+        {
+            return false;
         }
         let next = after(membership, &step);
         for voter @ (id, peer_address, client_address) in addresses_of_voters(&next) {
@@ -143,8 +138,7 @@ fn change(network: &Network, leader: u64, membership: &mut Membership, goal: &Go
                 "seed {seed}: node {id} in {next}"
             );
         }
-        // The promise holds unless the operator was told which links are unknown.
-        assert!(!is_checked || !network.leaders(&next).is_empty(), "seed {seed}: no quorum in {next}");
+        assert!(!network.leaders(&next).is_empty(), "seed {seed}: no quorum in {next}");
         *membership = next;
     }
 }
@@ -173,23 +167,4 @@ fn each_accepted_change_leaves_a_quorum_and_each_right_change_is_accepted() {
         }
     }
     assert!(with_faults[&true] > 250 && with_faults[&false] > 250, "{with_faults:?}");
-}
-
-#[test]
-fn an_older_release_is_named_and_cannot_get_a_new_address() {
-    let before = members(&[&[1, 2, 3]], &[], 3);
-    let network = Network { older: BTreeSet::from([3]), ..Network::default() };
-    let judge = |id| {
-        let view = View {
-            membership: before.clone(),
-            behind: BTreeMap::new(),
-            heard: BTreeSet::new(),
-            steady: BTreeSet::new(),
-        };
-        let goal = Goal::Address { id, node: addresses(&mut Random(1), id, false) };
-        let proposal = Proposal::of(&before, &next_step(&view, &goal).unwrap()).unwrap();
-        proposal.judge(&network.reports(1, &proposal))
-    };
-    assert_eq!(judge(2), Ok(vec![3]));
-    assert_eq!(judge(3), Err(Refused::OlderRelease { id: 3 }));
 }

@@ -95,8 +95,6 @@ pub(crate) enum Refused {
         listed(missing)
     )]
     NotReachedByMajority { id: u64, missing: Vec<u64> },
-    #[error("node {id} runs an older release, which cannot check its addresses and links: upgrade it first")]
-    OlderRelease { id: u64 },
     #[error("the voters could not elect a leader after this change: {links}. Repair the missing links first")]
     NoQuorum { links: String },
 }

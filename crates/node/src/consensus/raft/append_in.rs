@@ -72,12 +72,7 @@ pub(crate) fn serve(
         }
         let answer = wire::append_response_to_wire(peers.presence(), &result);
         let concludes = conclude::can_conclude(&raft, owner);
-        Ok(proto::AppendResponse {
-            concludes,
-            approvals_can_wait: peers.approvals_can_wait(),
-            remembers_sender: true,
-            ..answer
-        })
+        Ok(proto::AppendResponse { concludes, approvals_can_wait: peers.approvals_can_wait(), ..answer })
     });
     // This is read after all answers were sent. By then the requests have ended.
     let last = stream::once(async move { failure.get().cloned().map(Err) });

@@ -22,7 +22,6 @@ use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -59,8 +58,6 @@ impl SentRequest {
 #[derive(Clone, Default)]
 struct Outstanding {
     queue: Arc<Mutex<VecDeque<SentRequest>>>,
-    /// From the answers of this stream. An older release needs the sender in each request.
-    remembers_sender: Arc<AtomicBool>,
 }
 
 impl Outstanding {
@@ -194,9 +191,7 @@ where
         let synced = synced.as_ref().map(wire::log_id_to_wire);
         let mut message =
             proto::AppendRequest { synced, ..wire::append_to_wire(peers.sender(target), &request, marks) };
-        if outstanding.remembers_sender.load(Ordering::Relaxed) {
-            last_sender.shorten(&mut message);
-        }
+        last_sender.shorten(&mut message);
         Some(message)
     })
 }
@@ -244,7 +239,6 @@ impl Answers {
             self.peers.steady.record(self.target, presence.run);
         }
         let sent = self.outstanding.pop()?;
-        self.outstanding.remembers_sender.store(message.remembers_sender, Ordering::Relaxed);
         self.peers.sync_notices.record_answer(self.target, &message, sent.at.elapsed());
         if sent.with_entries {
             self.appends.answered.observe(sent.at.elapsed());

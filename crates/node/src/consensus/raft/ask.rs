@@ -57,7 +57,6 @@ impl PeerAsker {
     }
 
     /// Returns the region of a node (empty: none is configured), and for how many keys it has a signer that could sign.
-    /// An older release does not count these keys, or does not know the request.
     pub(crate) async fn region(
         &self,
         node_id: u64,

@@ -191,7 +191,21 @@ impl Peer {
         }
         let answer = self.lane(Lane::Talk)?.introduce(with_timeout(request, CONNECT_TIMEOUT)).await;
         let response = self.peers.answer(answer)?;
-        self.accept_presence(response.presence.as_ref())
+        self.accept_presence(response.presence.as_ref())?;
+        self.check_release(response.presence.as_ref()).await
+    }
+
+    /// Asks each process of the peer once for its release. Call this with the presence in an accepted answer.
+    pub(crate) async fn check_release(&self, presence: Option<&proto::Presence>) -> Result<(), Status> {
+        if self.peers.newest_rules(self.target, wire::presence_from_wire(presence)?.run).is_some() {
+            return Ok(());
+        }
+        let question = proto::KnownRulesRequest { sender: Some(self.sender()) };
+        match self.lane(Lane::Talk)?.known_rules(with_timeout(question, CONNECT_TIMEOUT)).await {
+            Ok(known) => self.peers.accept_release(self.target, known.get_ref()),
+            // A peer answers only after its admission, which may need this node. So it is asked again later.
+            Err(_) => Ok(()),
+        }
     }
 }
 

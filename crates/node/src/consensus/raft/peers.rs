@@ -3,6 +3,7 @@
 //! Invariant: no message of a peer reaches openraft before [`Peers::accept_presence`] has accepted the peer's
 //! data. This node sends no message of openraft before its own data is admitted.
 
+use crate::common::old_release;
 use crate::config::PeerOverride;
 use crate::consensus::membership::{Steady, highest_id};
 use crate::consensus::raft::admission::Admission;
@@ -44,6 +45,8 @@ pub(crate) struct Peers {
     pub(crate) book: PeerBook,
     pub(crate) health: Mutex<BTreeMap<u64, PeerHealth>>,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
+    /// Of each peer, the newest process that was asked for its release.
+    releases: Mutex<BTreeMap<u64, PeerRelease>>,
     members: Mutex<Members>,
 }
 
@@ -52,6 +55,12 @@ pub(crate) struct PeerHealth {
     /// Empty: not configured.
     pub(crate) region: String,
     pub(crate) problems: Vec<Problem>,
+}
+
+#[derive(Clone, Copy)]
+struct PeerRelease {
+    run: u64,
+    newest_rules: u32,
 }
 
 /// The newest committed members that this node knows. Before it knows any, no node counts as removed.
@@ -78,6 +87,7 @@ impl Peers {
             book,
             health: Mutex::default(),
             refusals: Mutex::default(),
+            releases: Mutex::default(),
             members: Mutex::default(),
         }
     }
@@ -130,6 +140,10 @@ impl Peers {
         {
             return Ok(());
         }
+        // Unlike a refusal of its data, this does not stop the peer. Otherwise one upgraded node would stop an old cluster.
+        if let Some(newest_rules) = self.newest_rules(node_id, presence.run) {
+            old_release::check_peer(node_id, newest_rules)?;
+        }
         let Err(refused) = self.book.hear(node_id, &presence) else {
             self.refusals.lock().remove(&node_id);
             return Ok(());
@@ -144,6 +158,24 @@ impl Peers {
             tracing::error!(node_id, "{refused}");
         }
         Err(refused_status(&refusal.reason))
+    }
+
+    /// The newest rule version that this process of a peer knows. `None`: it has not told that yet.
+    pub(super) fn newest_rules(&self, node_id: u64, run: u64) -> Option<u32> {
+        let release = self.releases.lock().get(&node_id).copied()?;
+        (release.run == run).then_some(release.newest_rules)
+    }
+
+    /// If the release is too old, this and each later message of that process is refused.
+    pub(super) fn accept_release(
+        &self,
+        node_id: u64,
+        known: &proto::KnownRulesResponse,
+    ) -> Result<(), Status> {
+        let run = wire::presence_from_wire(known.presence.as_ref())?.run;
+        self.releases.lock().insert(node_id, PeerRelease { run, newest_rules: known.newest });
+        old_release::check_peer(node_id, known.newest)
+            .inspect_err(|refusal| tracing::error!("{}", refusal.message()))
     }
 
     /// Stops this node if the peer refuses exactly this process.

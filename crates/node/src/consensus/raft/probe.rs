@@ -25,7 +25,6 @@ impl PeerAsker {
         };
         let result = |result: proto::ProbeResult| if result.answered { Ok(()) } else { Err(result.error) };
         match results {
-            Ok(results) if results.is_empty() => Report::OlderRelease,
             Ok(results) => Report::Results(results.into_iter().map(result).collect()),
             Err(error) => Report::Unreachable(error),
         }

@@ -76,7 +76,6 @@ impl NodeTrials {
 
     async fn measure_all(&self) -> NodeTrial {
         let Executor { cluster, sessions, .. } = &*self.executor;
-        // An older release does not know the question.
         let ask = |(id, node): (u64, GuardNode)| async move {
             let measured = timeout(ANSWER_MAX, self.network.dial(id, &node).trial()).await.ok()?.ok()?;
             Some(node_time(id, &measured))

@@ -18,13 +18,13 @@ use crate::sessions::{KeyReport, Sessions};
 use futures::FutureExt as _;
 use interlock_agent::Moment;
 use interlock_agent::machine::{Hook, Input, Machine, Seen, SeenHolder, State as AgentState};
-use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
+use interlock_core::book::RULES_NEWEST;
 use interlock_core::command::AddKey;
 use interlock_core::generic::GenericClaim;
 use interlock_core::identity::{Gate, Move, Receipt};
 use interlock_core::{
-    Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Grounds, Holder, KeyId, KeyName,
-    KeyState, Policy, PublicKey, State, Verdict,
+    Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Holder, KeyId, KeyName, KeyState,
+    Policy, PublicKey, State, Verdict,
 };
 use interlock_disk::sim::SplitMix;
 use moves::PlannedMove;
@@ -173,7 +173,7 @@ fn founded() -> (State, KeyId) {
     };
     let add = add.into_command(CLUSTER);
     let key = add.key;
-    let commands: Vec<Command> = (RULES_OLDEST..RULES_NEWEST).map(raise).chain([add]).collect();
+    let commands: Vec<Command> = (state.rule_version()..RULES_NEWEST).map(raise).chain([add]).collect();
     let verdicts = state.apply_batch(1, &commands);
     assert!(verdicts.iter().all(|verdict| !verdict.is_denied()), "{verdicts:?}");
     (state, key)
@@ -475,7 +475,7 @@ impl World {
         };
         let decided = detector.tick(&seen, now).now_or_never().expect("one key is looked at without a pause");
         for lease_move in decided.checked.lease_moves {
-            let action = lease_move.action(Some(Grounds::Automatic));
+            let action = lease_move.action();
             match lease_move.step.drain {
                 Some(drain) => self.begin_drain(lease_move.step.to, action, drain.limit),
                 None => self.propose(action),

@@ -2,7 +2,6 @@
 
 use super::signer::committed;
 use super::{Cluster, eventually};
-use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
 use interlock_proto::{not_committed_of, v1};
 use std::time::{Duration, Instant};
 
@@ -103,17 +102,5 @@ impl Caller {
             (holder.as_deref() == Some(self.name)).then(Instant::now)
         })
         .await
-    }
-}
-
-/// Raises the rule version to the newest one.
-pub(crate) async fn raise_rules(cluster: &Cluster) {
-    for _ in RULES_OLDEST..RULES_NEWEST {
-        let answer = committed(async || {
-            let leader = cluster.leader().await;
-            cluster.operator(leader).raise_rules(v1::RaiseRulesRequest {}).await
-        });
-        let outcome = answer.await.outcome.unwrap();
-        assert!(matches!(outcome, v1::raise_rules_response::Outcome::InForce(_)), "{outcome:?}");
     }
 }

@@ -32,8 +32,8 @@ impl World {
                 self.slow_parts = SlowParts::default();
                 self.moving.take_if(|moving| moving.drain.is_some());
             }
-            ["agents", "are", age] => {
-                self.agents = Some(if age == "old" { Agents::Old } else { Agents::New });
+            ["agents", conduct] => {
+                self.agents = Some(if conduct == "obey" { Agents::Obey } else { Agents::Ignore });
                 self.record.policy.lease_ttl_ms = Some(TTL_MS);
             }
             ["pause"] => self.is_paused = true,

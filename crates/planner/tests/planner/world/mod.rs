@@ -40,8 +40,9 @@ enum Event {
 /// The key has an identity lease. Its validators request nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Agents {
-    New,
-    Old,
+    Obey,
+    /// They take no order to stop.
+    Ignore,
 }
 
 struct Moving {
@@ -169,7 +170,7 @@ impl World {
                 heard_at,
                 closed_at,
                 takes_trials: self.agents.is_none(),
-                takes_stop_orders: self.agents == Some(Agents::New),
+                takes_stop_orders: self.agents == Some(Agents::Obey),
                 health,
             });
         }
@@ -260,7 +261,7 @@ impl World {
             None => assert!(!holder_runs, "both hosts would be active\n{}", self.transcript),
             Some(Drain { limit, must_finish }) => {
                 assert!(must_finish && limit > ms(TTL_MS.into()), "{drain:?}\n{}", self.transcript);
-                assert!(self.agents == Some(Agents::New), "it does not obey\n{}", self.transcript);
+                assert!(self.agents == Some(Agents::Obey), "it does not obey\n{}", self.transcript);
                 assert!(self.facts().is_ready(&to), "stopped for nothing\n{}", self.transcript);
             }
         }

@@ -56,7 +56,7 @@ pub(super) fn bodies(post: &Post) -> Vec<Value> {
 /// Returns the action for the alert, and its severity. A frozen key does not sign.
 fn meaning(message: &Message) -> (&'static str, &'static str) {
     match (message.urgency(), message.kind) {
-        // A trigger of any severity can page. An older release may have opened an alert for what is advice now.
+        // A trigger of any severity can page, and advice must not.
         (Urgency::End, _) | (_, "advice") => ("resolve", "info"),
         (Urgency::Alarm, _) | (_, "key_frozen" | "test") => ("trigger", "critical"),
         (Urgency::Change, _) => ("trigger", "warning"),

@@ -1,7 +1,6 @@
 //! Converts one applied command to an event. This file is pure. Approvals and reservations are not events, because they
 //! happen all the time.
 
-use crate::alarms::News;
 use crate::common::audit_wire::{Item, describe_event, summary};
 use interlock_core::events::{AlarmRecord, Event, Fact};
 use interlock_core::{Action, Command, KeyId, Rule, Verdict};
@@ -53,12 +52,7 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
         Fact::Alarm(record) if let Some(member) = Member::from_record(record) => {
             return signer_alarm(recorded, record, &member);
         }
-        Fact::Alarm(record) => {
-            let ((key, kind), alarm) = Alarm::from_record(record).filter(|(id, _)| id.1.is_listed())?;
-            let over = !record.is_open;
-            let news = News { key, kind, alarm, over, ended_at_ms: over.then_some(recorded.unix_ms) };
-            return Some(v1::Event { log_index, ..super::alarms::event(news) });
-        }
+        Fact::Alarm(record) => return key_alarm(recorded, record),
         Fact::Repeats {
             rule: Rule::LeaseGranted | Rule::LeaseReleased | Rule::KeyChanged | Rule::Witnessed,
             ..
@@ -82,19 +76,32 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
     })
 }
 
+fn key_alarm(recorded: &Event, record: &AlarmRecord) -> Option<v1::Event> {
+    let ((key, _), alarm) = Alarm::from_record(record).filter(|((_, kind), _)| kind.is_listed())?;
+    Some(v1::Event {
+        key_id: key.0.to_vec(),
+        key_name: alarm.key_name().unwrap_or_default(),
+        ..alarm_event(recorded, record, alarm.text)
+    })
+}
+
 /// A signer has an alarm while it is a critical member of an incident. Unlike its problems, that record keeps its
 /// severity, so each alarm gets its end.
 fn signer_alarm(recorded: &Event, record: &AlarmRecord, member: &Member) -> Option<v1::Event> {
     let is_shown = member.severity == Severity::Critical && matches!(member.subject, Subject::Signer(_));
+    is_shown.then(|| alarm_event(recorded, record, format!("{}: {}", member.subject, member.text)))
+}
+
+fn alarm_event(recorded: &Event, record: &AlarmRecord, text: String) -> v1::Event {
     let kind = if record.is_open { v1::EventKind::Alarm } else { v1::EventKind::AlarmOver };
-    is_shown.then(|| v1::Event {
+    v1::Event {
         kind: kind.into(),
         log_index: recorded.at.log_index,
-        text: format!("{}: {}", member.subject, member.text),
+        text,
         raised_at_ms: record.raised_at_ms,
         ended_at_ms: (!record.is_open).then_some(recorded.unix_ms),
         ..v1::Event::default()
-    })
+    }
 }
 
 /// The text of a grant also names the previous holder. Other texts are the same as in the audit trail.

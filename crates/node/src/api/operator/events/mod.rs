@@ -4,13 +4,12 @@
 //! No buffer grows without a limit, and no reader delays the node. A slow reader loses events, and is told so.
 //! Invariant: the audit chain connects all events. If it does not continue, the stream contains an event about the gap.
 
-mod alarms;
+mod certificates;
 mod cursor;
 mod event;
 mod trail;
 mod unlisted;
 
-use crate::alarms::AlarmNews;
 use crate::api::Shared;
 use crate::api::operator::audit;
 use crate::api::outlet::{EventSender, Events, Gone};
@@ -22,7 +21,6 @@ use interlock_core::events::{Event, Fact, Outline};
 use interlock_core::{AuditChain, KeyId, LogPosition};
 use interlock_proto::{Identity, key_id, v1};
 use interlock_store::{Applied as State, AuditPage, StoredRecord};
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
@@ -39,8 +37,8 @@ const PAGE_RECORDS: usize = 500;
 const TRAIL_PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between two checks of the audit trail.
 const TRAIL_PAUSE: Duration = Duration::from_millis(10);
-/// Pause between two checks of the alarms.
-const ALARMS_EVERY: Duration = Duration::from_millis(500);
+/// Pause between two checks of the certificates.
+const WARNINGS_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) type EventStream = Events<v1::Event>;
 
@@ -58,7 +56,7 @@ pub(super) fn open(
     })?;
     let (events, out) = EventSender::new(WAITING_MAX);
     let cursor = Cursor { key, ..Cursor::default() };
-    let streamer = EventStreamer { shared: Arc::clone(shared), who, events, cursor, ended: VecDeque::new() };
+    let streamer = EventStreamer { shared: Arc::clone(shared), who, events, cursor };
     tokio::spawn(run(streamer, request.since_log_index, request.follow, slot));
     Ok(out)
 }
@@ -121,8 +119,6 @@ struct EventStreamer {
     who: Identity,
     events: EventSender<v1::Event>,
     cursor: Cursor,
-    /// Ended alarms that must still be sent, between the events of their time.
-    ended: VecDeque<v1::Event>,
 }
 
 impl EventStreamer {
@@ -144,24 +140,20 @@ impl EventStreamer {
                 None => self.send_newest(outline, &present, follow).await?,
             }
         } else {
-            if !follow && since.unwrap_or(0) == 0 {
-                self.ended = alarms::ended(&self.shared.health.alarms, self.cursor.key);
-            }
             self.history(since, start).await?;
         }
         (self.cursor.chain, self.cursor.up_to) = (Some(start.chain), start.log_index);
         let from = since.unwrap_or(0).max(start.log_index.saturating_add(1));
-        let (mut alarms, mut warnings) = (AlarmNews::default(), Vec::new());
-        let mut ticks = tokio::time::interval(ALARMS_EVERY);
+        let mut warnings = Vec::new();
+        let mut ticks = tokio::time::interval(WARNINGS_EVERY);
         if !follow {
-            self.send_ended(None, start.log_index).await?;
-            return self.send_alarms(&mut alarms, &mut warnings).await;
+            return self.send_warnings(&mut warnings).await;
         }
         loop {
             let entry = tokio::select! {
                 entry = applied.recv() => entry,
                 _ = ticks.tick() => {
-                    self.send_alarms(&mut alarms, &mut warnings).await?;
+                    self.send_warnings(&mut warnings).await?;
                     continue;
                 }
             };
@@ -178,31 +170,13 @@ impl EventStreamer {
         }
     }
 
-    /// Sends alarms that changed since the last check.
-    async fn send_alarms(
-        &mut self,
-        alarms: &mut AlarmNews,
-        warnings: &mut Vec<String>,
-    ) -> Result<(), Status> {
-        let is_logged = self.shared.state.read(|applied| applied.state.trail().is_some());
-        let news =
-            if is_logged { Vec::new() } else { alarms.tick(&self.shared.health.alarms, self.cursor.key) };
-        let mut events: Vec<_> = news.into_iter().map(alarms::event).collect();
-        if self.cursor.key.is_none() {
-            events.extend(alarms::certificate_news(warnings, self.shared.certificate_warnings()));
+    /// Sends the warnings about certificates that changed since the last check.
+    async fn send_warnings(&mut self, sent: &mut Vec<String>) -> Result<(), Status> {
+        if self.cursor.key.is_some() {
+            return Ok(());
         }
-        self.send_all(events.into_iter().map(|alarm| self.cursor.alarm(alarm)).collect()).await
-    }
-
-    /// Sends the alarms that ended before this time. `None`: sends all of them.
-    async fn send_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), Status> {
-        let is_due = |alarm: &v1::Event| before_ms.is_none_or(|before| alarm.ended_at_ms <= Some(before));
-        while self.ended.front().is_some_and(is_due)
-            && let Some(alarm) = self.ended.pop_front()
-        {
-            self.send_one(v1::Event { log_index, ..alarm }).await?;
-        }
-        Ok(())
+        let news = certificates::certificate_news(sent, self.shared.certificate_warnings());
+        self.send_all(news.into_iter().map(|warning| self.cursor.alarm(warning)).collect()).await
     }
 
     /// Sends the records of the audit trail from `since` up to the position of the state.
@@ -292,13 +266,6 @@ impl EventStreamer {
         if event.kind() == v1::EventKind::Change && event.key_id.is_empty() {
             event.key_id = KeyId::of_cluster(self.shared.local.cluster).0.to_vec();
         }
-        if event.applied_at_ms.is_some() {
-            self.send_ended(event.applied_at_ms, event.log_index).await?;
-        }
-        self.send_one(event).await
-    }
-
-    async fn send_one(&mut self, event: v1::Event) -> Result<(), Status> {
         if !sees_in_stream(&self.who, &event) {
             return Ok(());
         }

@@ -7,11 +7,8 @@ use crate::api::Shared;
 use crate::api::answer::no_verdict;
 use crate::common::audit_wire::hex;
 use crate::sessions::witnessed::{ChainView, WitnessedKey};
-use interlock_core::book::{RULES_WITH_EVENTS, RULES_WITH_WITNESS};
-use interlock_core::events::{ChainRecord, Note, RULES_WITH_ACCOUNTS};
-use interlock_core::witness::{
-    Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
-};
+use interlock_core::events::{ChainRecord, Note};
+use interlock_core::witness::{Block, Judgement, Outcome, REASON_PREFIX, Sighting, Witnessed, was_idle_in};
 use interlock_core::{Action, Command, KeyId, KeyRecord, KeyState, Protocol, Reason, SignerId, Verdict};
 use interlock_health::{CopyResponse, Downtime, Standing, one_line};
 use interlock_proto::v1::witness_request::Seen;
@@ -65,8 +62,7 @@ impl Call<'_> {
         let judged = report.votes.iter().zip(&votes).zip(judgements);
         let foreign: Vec<_> =
             judged.filter(|(_, it)| *it == Judgement::Foreign).map(|(vote, _)| vote).collect();
-        let rules = self.shared.state.read(|applied| applied.state.rule_version());
-        let mut blocks = blocks_of(report, rules);
+        let mut blocks = blocks_of(report);
         for block in &mut blocks {
             if foreign.iter().any(|(wire, vote)| wire.in_commit && vote.position.height == block.height) {
                 block.outcome = Outcome::Foreign;
@@ -78,15 +74,11 @@ impl Call<'_> {
                 .await?;
         }
         if report.record && !unrecorded.is_empty() {
-            if rules >= RULES_WITH_EVENTS {
-                self.shared
-                    .proposer
-                    .note(vec![Note::Blocks(key, unrecorded.clone())])
-                    .await
-                    .map_err(no_verdict)?;
-            } else {
-                self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
-            }
+            self.shared
+                .proposer
+                .note(vec![Note::Blocks(key, unrecorded.clone())])
+                .await
+                .map_err(no_verdict)?;
             self.shared.health.witnesses.lock().entry(key).or_default().set_recorded(&unrecorded);
         }
         Ok(v1::WitnessResponse {
@@ -173,7 +165,7 @@ impl Call<'_> {
         }
         if freezes || is_new {
             let (sign_bytes, signature) = (wire.sign_bytes.clone().into(), wire.signature.clone().into());
-            commands.extend(self.entry(key, Witnessed::ForeignVote { position, sign_bytes, signature }));
+            commands.push(self.entry(key, Witnessed::ForeignVote { position, sign_bytes, signature }));
             // The reason has no room for a long signature, and the audit trail may not get its entry.
             tracing::error!(
                 key = %record.name, witness = %self.signer, %position, freezes,
@@ -202,7 +194,7 @@ impl Call<'_> {
                 commands.push(self.freeze(key, &record, &what));
             }
             if self.add_finding(key, &record, text, record.version.saturating_add(freezes.into())) {
-                commands.extend(self.entry(key, Witnessed::Live { epoch }));
+                commands.push(self.entry(key, Witnessed::Live { epoch }));
             }
             answer.foreign_key_ids.push(key.0.to_vec());
         }
@@ -234,10 +226,9 @@ impl Call<'_> {
         is_new
     }
 
-    /// The command for the audit trail. `None`: the rule version in force has none.
-    fn entry(&self, key: KeyId, seen: Witnessed) -> Option<Command> {
-        let is_known = self.shared.state.read(|applied| applied.state.rule_version()) >= RULES_WITH_WITNESS;
-        is_known.then(|| self.command(key, Action::Witness { signer: self.signer.clone(), seen }))
+    /// The command for the audit trail.
+    fn entry(&self, key: KeyId, seen: Witnessed) -> Command {
+        self.command(key, Action::Witness { signer: self.signer.clone(), seen })
     }
 
     fn freeze(&self, key: KeyId, record: &KeyRecord, what: &str) -> Command {
@@ -276,21 +267,12 @@ fn is_jail(standing: Option<Standing>) -> bool {
     matches!(standing, Some(Standing::Jailed | Standing::Tombstoned))
 }
 
-/// The recent blocks, with outcomes that each guard node of this rule version can read.
-fn blocks_of(report: &v1::ChainReport, rules: u32) -> Vec<Block> {
+fn blocks_of(report: &v1::ChainReport) -> Vec<Block> {
     let mut blocks: Vec<Block> = report.blocks.iter().filter_map(block_from_wire).collect();
-    // An older signer says only whether the validator is in jail now.
+    // A block need not have a standing of its own. Then that of the report decides.
     if is_jail(standing_from_wire(report.standing)) {
         let outside = blocks.iter_mut().rev().take_while(|block| block.outcome <= Outcome::Jailed);
         outside.for_each(|block| block.outcome = Outcome::Jailed);
-    }
-
-    for block in &mut blocks {
-        block.outcome = match block.outcome {
-            Outcome::Unexplained if rules < RULES_WITH_ACCOUNTS => Outcome::NotInSet,
-            Outcome::Jailed if rules < RULES_WITH_EVENTS => Outcome::NotInSet,
-            outcome => outcome,
-        };
     }
     blocks
 }

@@ -3,7 +3,7 @@
 use super::Call;
 use crate::api::answer::no_verdict;
 use crate::common::wall_clock::unix_ms;
-use interlock_core::events::{EpochNote, Note, RULES_WITH_ACCOUNTS};
+use interlock_core::events::{EpochNote, Note};
 use interlock_core::{KeyId, KeyRecord, KeyState, Protocol, State, Watermark};
 use interlock_health::Standing;
 use interlock_proto::{WITNESSED_MAX, epoch_from_wire, key_id, v1, validator_standing_from_wire};
@@ -23,7 +23,7 @@ impl Call<'_> {
         let mut answer = v1::WitnessResponse::default();
         let (mut notes, mut freezes) = (Vec::new(), Vec::new());
         self.shared.state.read(|applied| {
-            let trail = applied.state.trail().filter(|_| applied.state.rule_version() >= RULES_WITH_ACCOUNTS);
+            let trail = applied.state.trail();
             answer.keeps_epochs = trail.is_some();
             for (key, standing, freeze) in seen {
                 let Some(record) = self.validator(&applied.state, key).filter(|it| !is_retired(it)) else {
@@ -56,7 +56,7 @@ impl Call<'_> {
 
         let reported = std::mem::take(&mut note.validators);
         note.validators = self.shared.state.read(|applied| {
-            let trail = applied.state.trail().filter(|_| applied.state.rule_version() >= RULES_WITH_ACCOUNTS);
+            let trail = applied.state.trail();
             let is_news =
                 |key| trail.is_some_and(|it| it.validators.get(&key).is_none_or(|it| it.lacks(&note)));
             let is_served =
