@@ -13,6 +13,7 @@
 //! 4. **A key ends at a place that loses no votes,** if it has one. No rest is endless.
 //! 5. **Moves that do not help become rare.** Each relapse doubles a wait.
 //! 6. **The choice of an operator stands,** unless it fails or loses blocks.
+//! 7. **A move is final.** The executor removes none. Each reason to keep a lease in place is a fact here.
 //!
 //! Start with [`lease::plan`] and [`leader::Memory::plan`]. [`times`] has all fixed durations. `tests/scenarios` has
 //! examples, and `tests/planner` checks the invariants with random sequences of faults.
@@ -21,7 +22,7 @@ pub mod leader;
 pub mod lease;
 mod settings;
 mod slow_parts;
+pub mod times;
 
-pub use interlock_health::times;
 pub use settings::{Failover, LeaderFollows};
 pub use slow_parts::SlowParts;

@@ -1,12 +1,10 @@
-//! Keeps a lease in place although the failure detector would move it. The reason is a pause by an operator, or an
-//! identity lease that has not expired. The log says so for each cause, and again every minute.
-//!
-//! The driver checks this before it proposes a failover, to avoid useless proposals. The actual protection is
-//! elsewhere: in the approval rules (R27) and the proposer.
+//! Tells operators why the planner keeps a lease in place although its holder has failed. The log says so for each
+//! cause, and again every minute. A pause is also an alarm.
 
-use crate::consensus::proposer::IdentityLeases;
-use crate::placement::Cause;
-use interlock_core::{KeyId, KeyRecord, Reason};
+use crate::placement::{Cause, Detections};
+use interlock_core::{Holder, KeyId, KeyName, Reason};
+use interlock_health::Kind;
+use interlock_planner::lease::Obstacle;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tracing::warn;
@@ -14,69 +12,55 @@ use tracing::warn;
 /// Pause before the log repeats the same reason.
 const LOG_AGAIN: Duration = Duration::from_secs(60);
 
-/// The reasons that were logged recently.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct BlockedKey {
+    pub(super) key: KeyId,
+    pub(super) name: KeyName,
+    pub(super) holder: Option<Holder>,
+    pub(super) cause: Cause,
+    pub(super) by: Obstacle,
+    /// Why automatic failover is paused.
+    pub(super) pause: Option<Reason>,
+    pub(super) has_standby: bool,
+}
+
+/// What was logged recently.
 #[derive(Debug, Default)]
-pub(crate) struct BlockedMoves {
-    logged: BTreeMap<KeyId, (Cause, Blocked, Instant)>,
+pub(super) struct BlockedLog {
+    logged: BTreeMap<KeyId, (BlockedKey, Instant)>,
 }
 
-/// Why a lease must stay in place.
-#[derive(Clone, PartialEq, Eq, Debug)]
-enum Blocked {
-    Paused(Reason),
-    /// The holder may still run under its identity lease.
-    NotExpired,
-}
-
-impl BlockedMoves {
-    /// Whether the lease of a key must stay in place. `paused` is the reason of a pause, if there is one.
-    pub(crate) fn blocks(
-        &mut self,
-        (key, record): (KeyId, &KeyRecord),
-        paused: Option<Reason>,
-        identity: Option<&IdentityLeases>,
-        (cause, now): (Cause, Instant),
-    ) -> bool {
-        let blocked = match paused {
-            Some(why) => Blocked::Paused(why),
-            None if identity.and_then(|leases| leases.may_run(key, record, None)).is_some() => {
-                Blocked::NotExpired
-            }
-            None => {
-                self.logged.remove(&key);
-                return false;
-            }
-        };
-        let name = &record.name;
-        let holder = record.holder.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
-        if self.is_log_due(key, cause, &blocked, now) {
-            match blocked {
-                Blocked::Paused(why) => {
+impl BlockedLog {
+    pub(super) fn report(&mut self, blocked: &BlockedKey, detections: &Detections, now: Instant) {
+        let BlockedKey { key, name, holder, cause, .. } = blocked;
+        let holder = holder.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string);
+        match (blocked.by, &blocked.pause) {
+            (Obstacle::Paused, Some(why)) => {
+                let text = format!("{cause}, and automatic failover is paused ({why})");
+                detections.set(*key, Kind::AutomationPaused, text, now);
+                if self.is_log_due(blocked, now) {
                     warn!(key = %name, %holder, %cause, paused = %why, "automatic failover is paused: the lease stays");
                 }
-                Blocked::NotExpired => {
-                    warn!(key = %name, %holder, %cause, "failover waits until the identity lease expires");
-                }
             }
+            (Obstacle::NotExpired, _) if self.is_log_due(blocked, now) => {
+                warn!(key = %name, %holder, %cause, "failover waits until the identity lease expires");
+            }
+            // A suspected leader logs its transfer.
+            _ => {}
         }
-        true
     }
 
     /// Whether the log must have this reason now. If so, it counts as logged.
-    fn is_log_due(&mut self, key: KeyId, cause: Cause, blocked: &Blocked, now: Instant) -> bool {
-        if let Some((old_cause, old, at)) = self.logged.get(&key)
-            && *old_cause == cause
-            && old == blocked
-            && is_recent(*at, now)
-        {
+    fn is_log_due(&mut self, blocked: &BlockedKey, now: Instant) -> bool {
+        if matches!(self.logged.get(&blocked.key), Some((old, at)) if old == blocked && is_recent(*at, now)) {
             return false;
         }
-        self.logged.insert(key, (cause, blocked.clone(), now));
+        self.logged.insert(blocked.key, (blocked.clone(), now));
         true
     }
 
-    pub(crate) fn forget_old(&mut self, now: Instant) {
-        self.logged.retain(|_, (_, _, at)| is_recent(*at, now));
+    pub(super) fn forget_old(&mut self, now: Instant) {
+        self.logged.retain(|_, (_, at)| is_recent(*at, now));
     }
 }
 
@@ -87,30 +71,28 @@ fn is_recent(at: Instant, now: Instant) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::placement::testing::{KEY, record};
-
-    #[test]
-    fn a_pause_blocks_at_every_tick_until_it_ends() {
-        let mut moves = BlockedMoves::default();
-        let key = record(None, None);
-        for is_paused in [false, true, true, false, true] {
-            let paused = is_paused.then(|| Reason::parse("upgrade").unwrap());
-            assert_eq!(moves.blocks((KEY, &key), paused, None, (Cause::NoHolder, Instant::now())), is_paused);
-        }
-    }
+    use crate::placement::testing::{KEY, reason};
 
     #[test]
     fn a_new_reason_is_logged_at_once_and_again_every_minute() {
-        let mut moves = BlockedMoves::default();
+        let mut log = BlockedLog::default();
         let start = Instant::now();
         let mut logged_at = Vec::new();
         for second in 0..150 {
             let now = start + Duration::from_secs(second);
-            let reason = Reason::parse(if second < 70 { "upgrade" } else { "drill" }).unwrap();
-            if moves.is_log_due(KEY, Cause::NoHolder, &Blocked::Paused(reason), now) {
+            let blocked = BlockedKey {
+                key: KEY,
+                name: KeyName::parse("val").unwrap(),
+                holder: None,
+                cause: Cause::NoHolder,
+                by: Obstacle::Paused,
+                pause: Some(reason(if second < 70 { "upgrade" } else { "drill" })),
+                has_standby: true,
+            };
+            if log.is_log_due(&blocked, now) {
                 logged_at.push(second);
             }
-            moves.forget_old(now);
+            log.forget_old(now);
         }
         assert_eq!(logged_at, [0, 60, 70, 130]);
     }

@@ -1,8 +1,8 @@
 //! Fewer heartbeats change no failover, wherever in the pause of a signer the fault begins.
 
 use super::Cause;
-use super::suspicion::dropped_together;
 use super::testing::{KEY, Plain, World, holder, moves, record, report};
+use super::view::dropped_together;
 use crate::sessions::Cadence;
 use interlock_core::KeyRecord;
 

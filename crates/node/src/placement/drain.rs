@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
+use tonic::Status;
 
 /// Number of requests that a session may still have to read. If it misses some, it does not ask its signer, and the
 /// drain ends with a timeout.
@@ -46,6 +47,12 @@ struct PlannedMove {
 pub(crate) struct AlreadyMoving {
     to: Holder,
     by: String,
+}
+
+impl From<AlreadyMoving> for Status {
+    fn from(error: AlreadyMoving) -> Self {
+        Self::failed_precondition(error.to_string())
+    }
 }
 
 /// All planned failovers of this node.

@@ -84,7 +84,7 @@ impl Running {
         if !is_leader {
             self.failed_moves = FailedMoves::default();
         }
-        let commits_in_time = !is_leader || self.check_commits(now);
+        let commit_wait = if is_leader { self.measure_commits(now) } else { Duration::ZERO };
         let executor = &self.executor;
         if executor.findings.must_lead_on.swap(false, Ordering::Relaxed) {
             self.detector.transfer_failed(now);
@@ -103,7 +103,8 @@ impl Running {
             identity: Some(executor.proposer.identity()),
             detections: &executor.findings.detections,
             is_leader,
-            hears_majority: has_majority.unwrap_or(true) && commits_in_time,
+            hears_majority: has_majority.unwrap_or(true),
+            commit_wait,
             is_complete,
         };
         let Decisions { checked, transfer_leadership, seek_signers } = self.detector.tick(&input, now).await;
@@ -122,9 +123,9 @@ impl Running {
         }
     }
 
-    /// Whether this leader commits fast enough to blame a holder for an unsigned position. At the first sign of a
-    /// delay, it asks for a trial of the guard nodes.
-    fn check_commits(&mut self, now: Instant) -> bool {
+    /// Returns how long an entry has waited for its commit so far. At the first sign of a delay, it asks for a trial of
+    /// the guard nodes.
+    fn measure_commits(&mut self, now: Instant) -> Duration {
         let raft = &self.executor.cluster.raft;
         let (appended, applied, answered_at) = {
             let metrics = raft.metrics();
@@ -143,7 +144,7 @@ impl Running {
         if delay > lease {
             self.executor.findings.cluster_may_be_slow.notify_one();
         }
-        waited * 3 <= Duration::from_millis(self.detector.settings.stalled_ms)
+        waited
     }
 
     /// Processes the entries that were applied since the last tick. Returns false if some were missed.

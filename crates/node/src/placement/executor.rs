@@ -1,9 +1,10 @@
-//! Carries out moves of leases: the drain, and then the command. The planner and operators use the same drain.
+//! Carries out moves of leases: the drain, and then the command. The planner and operators both use
+//! [`Executor::prepare_grant`].
 
 use crate::config::Failover;
 use crate::consensus::cluster::Cluster;
 use crate::consensus::proposer::{Proposer, not_proposed};
-use crate::placement::drain::{Drains, Moving, given_back};
+use crate::placement::drain::{AlreadyMoving, Drains, Moving, given_back};
 use crate::placement::outcome::Event;
 use crate::placement::signer_health::LeaseMove;
 use crate::placement::{Findings, View};
@@ -16,6 +17,18 @@ use interlock_proto::v1::DrainOutcome;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::{info, warn};
+
+/// How a drain ended, and how long it took. `None`: there is no holder, or it cannot be asked.
+pub(crate) type Drained = Option<(DrainOutcome, Duration)>;
+
+/// An automatic move does not take place after all.
+struct NotMoved;
+
+impl From<AlreadyMoving> for NotMoved {
+    fn from(_: AlreadyMoving) -> Self {
+        Self
+    }
+}
 
 pub(crate) struct Executor {
     pub(crate) cluster: Arc<Cluster>,
@@ -38,13 +51,24 @@ impl Executor {
         })
     }
 
-    /// Lets the holder finish its height, or stop its validator. `None`: there is no holder, or it cannot be asked.
-    pub(crate) async fn drain(
+    /// Reserves the key for one planned move, drains its holder, and lets `confirm` check that the move still makes
+    /// sense. If it does not, the holder signs on. Keep the reservation until the grant has its result.
+    pub(crate) async fn prepare_grant<E: From<AlreadyMoving>>(
         &self,
-        moving: &Moving,
         (key, record): (KeyId, &KeyRecord),
+        by: &str,
+        to: &Holder,
         limit: Duration,
-    ) -> Option<(DrainOutcome, Duration)> {
+        confirm: impl FnOnce(Drained) -> Result<(), E>,
+    ) -> Result<(Moving, Drained), E> {
+        let moving = self.drains.begin(key, by, to)?;
+        let drained = self.drain(&moving, (key, record), limit).await;
+        confirm(drained).inspect_err(|_| moving.cancel())?;
+        Ok((moving, drained))
+    }
+
+    /// Lets the holder finish its height, or stop its validator.
+    async fn drain(&self, moving: &Moving, (key, record): (KeyId, &KeyRecord), limit: Duration) -> Drained {
         let holder = record.holder.as_ref()?;
         let started = Instant::now();
         let has_stream = self.view(|view| {
@@ -88,28 +112,26 @@ impl Executor {
     pub(super) async fn drain_and_grant(&self, lease_move: LeaseMove, drain: Drain) -> Event {
         let LeaseMove { key, step, .. } = &lease_move;
         let Some(record) = self.record_if_possible(&lease_move) else { return Event::NotDrained(*key) };
-        let Ok(moving) = self.drains.begin(*key, "automatic failover", &step.to) else {
-            return Event::NotDrained(*key);
+        let confirm = |drained| {
+            let has_finished = matches!(drained, Some((DrainOutcome::Finished | DrainOutcome::GaveBack, _)));
+            if (drain.must_finish && !has_finished) || self.record_if_possible(&lease_move).is_none() {
+                warn!(key = %record.name, to = %step.to, cause = %step.cause, has_finished, "lease not moved");
+                return Err(NotMoved);
+            }
+            Ok(())
         };
 
-        let drained = self.drain(&moving, (*key, &record), drain.limit).await;
-        let has_finished = matches!(drained, Some((DrainOutcome::Finished | DrainOutcome::GaveBack, _)));
-        if (drain.must_finish && !has_finished) || self.record_if_possible(&lease_move).is_none() {
-            warn!(key = %record.name, to = %step.to, cause = %step.cause, has_finished, "lease not moved");
-            moving.cancel();
-            return Event::NotDrained(*key);
+        match self.prepare_grant((*key, &record), "automatic failover", &step.to, drain.limit, confirm).await
+        {
+            Ok(_reservation) => self.grant(vec![lease_move]).await,
+            Err(NotMoved) => Event::NotDrained(*key),
         }
-
-        self.grant(vec![lease_move]).await
     }
 
-    /// `None`: the lease has moved, automatic failover is paused, or the standby is no longer ready.
+    /// `None`: the lease has moved, or the planner no longer wants this move.
     fn record_if_possible(&self, LeaseMove { key, epoch, step, .. }: &LeaseMove) -> Option<KeyRecord> {
         let record = self.record(*key)?;
-        let is_possible = self.view(|view| {
-            let facts = view.facts(*key, &record);
-            !facts.is_paused && facts.is_ready(&step.to)
-        });
+        let is_possible = self.view(|view| step.is_still_possible(&view.facts(*key, &record)));
         (is_possible && record.epoch == *epoch).then_some(record)
     }
 

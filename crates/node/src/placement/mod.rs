@@ -2,11 +2,11 @@
 //!
 //! | | Leases | Leadership |
 //! |---|---|---|
-//! | facts | `view`, `watch`, `commit_wait` | `survey`, `suspicion` |
+//! | facts | `view`, `watch`, `commit_wait` | `survey` |
 //! | calls the planner | `tick`, `attention`, `signer_health` | `leader` |
-//! | moves | `driver`, `blocked`, `executor`, `drain` | `leader` |
+//! | moves | `driver`, `executor`, `drain` | `leader` |
 //!
-//! `overrun` freezes a key after a signature without an approval. `detections`, `counts` and `denials` are facts for
+//! `blocked` tells why a lease stays. `overrun` freezes a key after a signature without an approval. `detections`, `counts` and `denials` are facts for
 //! health and metrics.
 //!
 //! A key is checked when something changed or a time limit has ended, and otherwise once in a round. So 100,000 keys
@@ -26,7 +26,6 @@ mod outcome;
 mod overrun;
 mod signer_health;
 mod survey;
-mod suspicion;
 mod tick;
 pub(crate) mod trials;
 mod view;
@@ -57,7 +56,7 @@ pub(crate) use counts::FailoverCounts;
 use detections::DETECTED_KINDS;
 pub(crate) use detections::Detections;
 pub(crate) use driver::run;
-pub(crate) use executor::Executor;
+pub(crate) use executor::{Drained, Executor};
 pub(crate) use interlock_planner::lease::Cause;
 pub(crate) use leader::place_leader;
 pub(crate) use overrun::is_running;

@@ -3,6 +3,7 @@
 
 use crate::config::Failover;
 use crate::placement::attention::Attention;
+use crate::placement::blocked::BlockedKey;
 use crate::placement::overrun::{ReportedSignature, is_running, reported_signature};
 use crate::placement::{Cause, DETECTED_KINDS, Memories, View};
 use crate::sessions::side_by_side;
@@ -10,7 +11,7 @@ use interlock_core::{
     Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, State, Verdict,
 };
 use interlock_health::{INSTALLATION_TIME, Kind, is_new_key};
-use interlock_planner::lease::{Decision, Facts, Memory, Move, Plan, plan};
+use interlock_planner::lease::{ClusterFailure, Decision, Facts, Memory, Move, Plan, plan};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
@@ -60,6 +61,7 @@ pub(crate) struct DuplicateSigner {
 pub(crate) struct CheckedKeys {
     pub(crate) lease_moves: Vec<LeaseMove>,
     pub(crate) stuck_keys: Vec<StuckKey>,
+    pub(crate) blocked_keys: Vec<BlockedKey>,
     /// Keys whose alarm of this kind has ended.
     pub(crate) ended_alarms: Vec<(KeyId, Kind)>,
     /// Reported signatures without an approval, as far as this node knows.
@@ -70,19 +72,14 @@ pub(crate) struct CheckedKeys {
 }
 
 impl CheckedKeys {
-    /// The keys whose leases should move, whether or not a standby is ready.
-    pub(crate) fn troubled(&self) -> impl Iterator<Item = (KeyId, Cause)> {
-        let moves = self.lease_moves.iter().map(|lease_move| (lease_move.key, lease_move.step.cause));
-        moves.chain(self.stuck_keys.iter().map(|stuck| (stuck.key, stuck.cause)))
-    }
-
     /// Adds the result for other keys.
     pub(crate) fn add(
         &mut self,
-        Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates, to_try }: Self,
+        Self { lease_moves, stuck_keys, blocked_keys, ended_alarms, reported, duplicates, to_try }: Self,
     ) {
         self.lease_moves.extend(lease_moves);
         self.stuck_keys.extend(stuck_keys);
+        self.blocked_keys.extend(blocked_keys);
         self.ended_alarms.extend(ended_alarms);
         self.reported.extend(reported);
         self.duplicates.extend(duplicates);
@@ -123,8 +120,7 @@ pub(crate) struct SignerHealth {
     /// Keys with a proposed command. Each command is proposed once. A repetition would be harmless, because the command
     /// contains the expected state.
     in_flight: HashSet<KeyId>,
-    /// When this leader last had no majority. No key could sign then.
-    without_majority_at: Option<Instant>,
+    pub(super) cluster_failure: ClusterFailure,
 }
 
 impl SignerHealth {
@@ -145,18 +141,13 @@ impl SignerHealth {
         checked
     }
 
-    /// This node is the leader, but has no majority.
-    pub(crate) fn hears_no_majority(&mut self, now: Instant) {
-        self.without_majority_at = Some(now);
-    }
-
     fn check(&mut self, view: &View<'_>, (key, record): (KeyId, &KeyRecord), checked: &mut CheckedKeys) {
         let mut memory = self.keys.remove(&key).unwrap_or_default();
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
         let installed_by = memory.installation_ends(record, view.now);
         let protocol = record.chain.protocol();
-        let cluster_failed_at = self.without_majority_at.max(view.held_at.get(&key).copied());
+        let cluster_failed_at = self.cluster_failure.at.max(view.held_at.get(&key).copied());
         let judged = self.plan(&Facts { cluster_failed_at, ..view.facts(key, record) });
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
@@ -173,6 +164,20 @@ impl SignerHealth {
             Decision::Measure { .. } => checked.to_try.push(key),
             Decision::Move(step) => {
                 checked.lease_moves.push(LeaseMove { key, protocol, epoch: record.epoch, step });
+            }
+            Decision::Blocked { by, cause, to } => {
+                memory.no_standby = to.is_none();
+                let (name, holder) = (record.name.clone(), record.holder.clone());
+                let pause = record.automation_paused.as_ref().or(view.all_paused.as_ref()).cloned();
+                checked.blocked_keys.push(BlockedKey {
+                    key,
+                    name,
+                    holder,
+                    cause,
+                    by,
+                    pause,
+                    has_standby: to.is_some(),
+                });
             }
             Decision::NoCandidate { cause } => {
                 memory.no_standby = true;

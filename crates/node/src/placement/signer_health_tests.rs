@@ -14,6 +14,7 @@ use interlock_core::{
     Policy, PublicKey, Reason, State,
 };
 use interlock_health::Kind;
+use interlock_planner::lease::Obstacle;
 use interlock_proto::v1;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
@@ -332,7 +333,9 @@ fn what_was_not_signed_while_automation_was_paused_counts_from_its_end_on() {
         |expected_version, reason| Action::SetAutomation { expected_version, paused, reason }
     };
     change(&mut node, 50, pause(Some(Reason::parse("works").unwrap())));
-    assert!(!pass(&mut node, (100, 5_000), 10, 9).is_empty(), "the alarm says what is held back");
+    assert_eq!(pass(&mut node, (100, 5_000), 10, 9), []);
+    let blocked: Vec<_> = node.tick(4_999).blocked_keys.iter().map(|key| (key.cause, key.by)).collect();
+    assert_eq!(blocked, [(Cause::Stalled, Obstacle::Paused)], "the alarm says what is held back");
     change(&mut node, 5_000, pause(None));
     assert_eq!(pass(&mut node, (5_000, 6_300), 10, 9), []);
     assert_eq!(pass(&mut node, (6_300, 6_400), 10, 9).len(), 1);
@@ -342,7 +345,7 @@ fn what_was_not_signed_while_automation_was_paused_counts_from_its_end_on() {
 fn what_was_not_signed_while_the_guard_had_no_majority_is_held_against_nobody() {
     let (mut node, ..) = signing();
     for at_ms in (100..5_000).step_by(100) {
-        node.health.hears_no_majority(node.world.at(at_ms));
+        node.health.cluster_failure.at = Some(node.world.at(at_ms));
         assert_eq!(pass(&mut node, (at_ms, at_ms + 100), 10, 9), []);
     }
     assert_eq!(pass(&mut node, (5_000, 9_000), 10, 9), []);

@@ -1,7 +1,7 @@
 //! Many sessions that are lost together.
 
-use super::suspicion::dropped_together;
 use super::testing::{World, holder, report};
+use super::view::dropped_together;
 use crate::config::Failover;
 use interlock_planner::leader::{Response, Suspicion};
 
@@ -67,7 +67,12 @@ fn a_leader_doubts_itself_once_and_then_judges() {
     let mut suspicion = Suspicion::default();
     let mut respond = |at_ms| {
         let leading_since = world.at(0);
-        suspicion.respond(dropped(&world, at_ms), &world.settings, leading_since, world.at(at_ms))
+        let response =
+            suspicion.respond(dropped(&world, at_ms), &world.settings, leading_since, world.at(at_ms));
+        if response == Response::TransferLeadership {
+            suspicion.transfer_began(world.at(at_ms));
+        }
+        response
     };
     assert_eq!(respond(10_100), Response::TransferLeadership);
     assert_eq!((respond(10_120), respond(11_099)), (Response::Wait, Response::Wait));
@@ -93,20 +98,20 @@ fn who_has_just_been_elected_or_cannot_yield_judges() {
     let world = signers(2, 10_000);
     close(&world, &["alpha", "beta"], 10_000);
     let mut suspicion = Suspicion::default();
-    let respond = |suspicion: &mut Suspicion, settings: &Failover, since, at_ms| {
+    let respond = |suspicion: &Suspicion, settings: &Failover, since, at_ms| {
         suspicion.respond(dropped(&world, at_ms), settings, world.at(since), world.at(at_ms))
     };
     assert_eq!(
-        respond(&mut suspicion, &world.settings, 9_500, 10_100),
+        respond(&suspicion, &world.settings, 9_500, 10_100),
         Response::ReplaceHolders,
         "newly elected"
     );
     let off = Failover { suspicion_ms: 0, ..Failover::default() };
-    assert_eq!(respond(&mut suspicion, &off, 0, 10_100), Response::ReplaceHolders, "turned off");
-    assert_eq!(respond(&mut suspicion, &world.settings, 0, 10_100), Response::TransferLeadership);
+    assert_eq!(respond(&suspicion, &off, 0, 10_100), Response::ReplaceHolders, "turned off");
+    assert_eq!(respond(&suspicion, &world.settings, 0, 10_100), Response::TransferLeadership);
     suspicion.transfer_failed(world.at(10_110), &world.settings);
     assert_eq!(
-        respond(&mut suspicion, &world.settings, 0, 10_120),
+        respond(&suspicion, &world.settings, 0, 10_120),
         Response::ReplaceHolders,
         "nobody to yield to"
     );

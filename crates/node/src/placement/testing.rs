@@ -15,7 +15,7 @@ use interlock_core::{
     KeyId, KeyName, KeyRecord, KeyState, NodeName, Policy, PublicKey, Reason, SignerId, State,
 };
 use interlock_core::{Grant, Verdict};
-use interlock_planner::lease::{Decision, Memory, Move, Plan, plan};
+use interlock_planner::lease::{Decision, Memory, Move, Obstacle, Plan, plan};
 use std::time::{Duration, Instant};
 
 pub(crate) const KEY: KeyId = KeyId([7; 32]);
@@ -91,6 +91,7 @@ pub(crate) enum Plain {
     Keep,
     Wait(Cause),
     Move(Holder, Cause),
+    Blocked(Obstacle),
     NoCandidate(Cause),
 }
 
@@ -101,6 +102,7 @@ impl From<Decision> for Plain {
             Decision::Wait { cause, .. } | Decision::Measure { cause } => Self::Wait(cause),
             Decision::Probation { .. } => Self::Wait(Cause::Primary),
             Decision::Move(Move { to, cause, .. }) => Self::Move(to, cause),
+            Decision::Blocked { by, .. } => Self::Blocked(by),
             Decision::NoCandidate { cause } => Self::NoCandidate(cause),
         }
     }

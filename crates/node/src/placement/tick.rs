@@ -1,28 +1,28 @@
 //! One tick of the failure detector: from the data of this node to decisions about leases. Time is data, and nothing
 //! here waits for input or output.
 //!
-//! The driver and the tests call [`Detector::tick`]. It decides which keys need a check, and whether this leader itself
-//! may be disconnected. It also respects planned failovers and pauses by operators.
+//! The driver and the tests call [`Detector::tick`]. It selects the keys that need a check, and gives their facts to
+//! the planner. It removes no move.
 
 use crate::config::Failover;
 use crate::consensus::proposer::IdentityLeases;
-use crate::placement::Cause;
 use crate::placement::Detections;
 use crate::placement::View;
 use crate::placement::attention::Attention;
-use crate::placement::blocked::BlockedMoves;
+use crate::placement::blocked::BlockedLog;
 use crate::placement::drain::Drains;
 use crate::placement::signer_health::{CheckedKeys, SignerHealth};
-use crate::placement::suspicion::dropped_together;
+use crate::placement::view::dropped_together;
 use crate::placement::watch::Watch;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{KeyId, State};
 use interlock_health::Kind;
 use interlock_planner::SlowParts;
 use interlock_planner::leader::{Response, Suspicion};
-use interlock_planner::times::{BLOCKED_AGAIN, ROUND, TICK};
+use interlock_planner::lease::Obstacle;
+use interlock_planner::times::ROUND;
 use interlock_store::StateHandle;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Reads the state of the keys. It may change between two reads.
@@ -45,8 +45,10 @@ pub(super) struct TickInput<'a, S> {
     pub(super) identity: Option<&'a IdentityLeases>,
     pub(super) detections: &'a Detections,
     pub(super) is_leader: bool,
-    /// Whether a majority has answered this leader recently, and commits in time.
+    /// Whether a majority has answered this leader recently.
     pub(super) hears_majority: bool,
+    /// How long an entry has waited for its commit so far.
+    pub(super) commit_wait: Duration,
     /// Whether all entries since the last tick were processed.
     pub(super) is_complete: bool,
 }
@@ -70,7 +72,7 @@ pub(super) struct Detector {
     pub(super) slow_parts: SlowParts,
     watch: Watch,
     suspicion: Suspicion,
-    blocked_moves: BlockedMoves,
+    blocked_log: BlockedLog,
     leading_since: Option<Instant>,
     forgot_at: Instant,
 }
@@ -83,7 +85,7 @@ impl Detector {
             slow_parts: SlowParts::default(),
             watch: Watch::new(now),
             suspicion: Suspicion::default(),
-            blocked_moves: BlockedMoves::default(),
+            blocked_log: BlockedLog::default(),
             leading_since: None,
             forgot_at: now,
         }
@@ -109,15 +111,16 @@ impl Detector {
         if now.saturating_duration_since(self.forgot_at) >= ROUND {
             self.forgot_at = now;
             self.health.forget(now);
-            self.blocked_moves.forget_old(now);
+            self.blocked_log.forget_old(now);
         }
         let Some(watching_since) = self.watch.tick(input.is_leader, now) else {
             self.stop_checking(input.detections);
             return Decisions::default();
         };
         let all_keys = || input.state.read_state(|state| state.keys().map(|(key, _)| key).collect());
-        if self.leading_since.is_none() || !input.is_complete {
-            self.leading_since.get_or_insert(now);
+        let is_new_leader = self.leading_since.is_none();
+        let leading_since = *self.leading_since.get_or_insert(now);
+        if is_new_leader || !input.is_complete {
             self.health.attention.check_all(all_keys(), now);
         } else if self.health.attention.round_is_over(now) {
             self.health.attention.begin_round(all_keys(), now);
@@ -126,15 +129,20 @@ impl Detector {
             self.health.attention.check(key, now);
             give_way(number).await;
         }
-        if !input.hears_majority {
-            self.health.hears_no_majority(now);
-        }
-        let mut checked = self.check_due_keys(input, watching_since, now).await;
+        self.health.cluster_failure.observe(&self.settings, input.hears_majority, input.commit_wait, now);
+        let are_lost = input.sessions.read(|table| dropped_together(table, &self.settings, now));
+        let response = self.suspicion.respond(are_lost, &self.settings, leading_since, now);
+
+        let mut checked =
+            self.check_due_keys(input, watching_since, response != Response::ReplaceHolders, now).await;
         checked.ended_alarms.iter().for_each(|(key, kind)| input.detections.clear(*key, *kind));
-        let transfer_leadership = self.must_transfer_leadership(input.sessions, &mut checked, now);
-        // Do this before paused keys are removed. A pause keeps leases in place, not the leadership.
-        let seek_signers = checked.stuck_keys.iter().any(|stuck| stuck.cause.has_no_process());
-        self.remove_blocked(input, &mut checked, now).await;
+        let waits_for_leader =
+            checked.blocked_keys.iter().any(|blocked| blocked.by == Obstacle::LeaderSuspected);
+        let transfer_leadership = waits_for_leader && response == Response::TransferLeadership;
+        if transfer_leadership {
+            self.suspicion.transfer_began(now);
+        }
+        let seek_signers = lacks_signers(&checked);
         checked.reported.retain(|reported| self.health.mark_in_flight(reported.key));
         for lease_move in &checked.lease_moves {
             self.health.mark_in_flight(lease_move.key);
@@ -156,6 +164,7 @@ impl Detector {
         &mut self,
         input: &TickInput<'_, S>,
         watching_since: Instant,
+        is_leader_suspected: bool,
         now: Instant,
     ) -> CheckedKeys {
         let mut all = CheckedKeys::default();
@@ -166,6 +175,10 @@ impl Detector {
                 return all;
             }
             input.drains.skip_moving(&mut keys, &mut self.health.attention, now);
+            let expired = match input.identity {
+                Some(identity) => identity.expired(&keys),
+                None => keys.iter().copied().collect(),
+            };
             let (settings, health) = (&self.settings, &mut self.health);
             let checked = input.sessions.read(|sessions| {
                 input.state.read_state(|state| {
@@ -174,15 +187,21 @@ impl Detector {
                     let view = View {
                         slow_parts,
                         held_at,
+                        expired,
+                        is_leader_suspected,
                         watching_since,
                         ..View::new(sessions, settings, state, now)
                     };
                     health.tick(&view, state, &keys)
                 })
             });
-            let troubled: BTreeMap<KeyId, Cause> = checked.troubled().collect();
-            for key in keys.into_iter().filter(|key| !troubled.contains_key(key)) {
+            let paused = checked.blocked_keys.iter().filter(|blocked| blocked.pause.is_some());
+            let paused: BTreeSet<KeyId> = paused.map(|blocked| blocked.key).collect();
+            for key in keys.into_iter().filter(|key| !paused.contains(key)) {
                 input.detections.clear(key, Kind::AutomationPaused);
+            }
+            for blocked in &checked.blocked_keys {
+                self.blocked_log.report(blocked, input.detections, now);
             }
             all.add(checked);
             if taken == KEYS_AT_ONCE {
@@ -190,87 +209,15 @@ impl Detector {
             }
         }
     }
+}
 
-    /// Whether this leader may itself be disconnected, and must transfer its leadership now. Until that is decided, it
-    /// removes the keys from `checked` whose signers may be healthy, and checks them again soon.
-    fn must_transfer_leadership(
-        &mut self,
-        sessions: &Sessions,
-        checked: &mut CheckedKeys,
-        now: Instant,
-    ) -> bool {
-        let uncertain: Vec<KeyId> =
-            checked.troubled().filter(|(_, cause)| cause.may_be_leader_fault()).map(|(key, _)| key).collect();
-        if uncertain.is_empty() {
-            return false;
-        }
-        let Some(leading_since) = self.leading_since else { return false };
-
-        let are_lost = sessions.read(|table| dropped_together(table, &self.settings, now));
-        let response = self.suspicion.respond(are_lost, &self.settings, leading_since, now);
-        if response == Response::ReplaceHolders {
-            return false;
-        }
-        uncertain.into_iter().for_each(|key| self.health.attention.check(key, now + TICK));
-        checked.lease_moves.retain(|lease_move| !lease_move.step.cause.may_be_leader_fault());
-        checked.stuck_keys.retain(|stuck| !stuck.cause.may_be_leader_fault());
-        response == Response::TransferLeadership
-    }
-
-    /// Removes leases that may not move now, and plans a new check. Either automatic failover is paused, or an identity
-    /// lease has not expired.
-    async fn remove_blocked<S: ReadState>(
-        &mut self,
-        input: &TickInput<'_, S>,
-        checked: &mut CheckedKeys,
-        now: Instant,
-    ) {
-        for (number, lease_move) in std::mem::take(&mut checked.lease_moves).into_iter().enumerate() {
-            // After its drain, an identity lease is free. So it need not expire.
-            let identity = input.identity.filter(|_| lease_move.step.drain.is_none());
-            let may_move = self.may_move(input, identity, lease_move.key, lease_move.step.cause, now);
-            checked.lease_moves.extend(may_move.then_some(lease_move));
-            give_way(number).await;
-        }
-        for (number, stuck) in std::mem::take(&mut checked.stuck_keys).into_iter().enumerate() {
-            // A shared key has no lease, so a pause does not matter.
-            let needs_alarm = stuck.cause == Cause::NoSigner
-                || self.may_move(input, input.identity, stuck.key, stuck.cause, now);
-            checked.stuck_keys.extend(needs_alarm.then_some(stuck));
-            give_way(number).await;
-        }
-    }
-
-    /// Whether the lease of this key may move now.
-    fn may_move<S: ReadState>(
-        &mut self,
-        input: &TickInput<'_, S>,
-        identity: Option<&IdentityLeases>,
-        key: KeyId,
-        cause: Cause,
-        now: Instant,
-    ) -> bool {
-        let with_pause = input.state.read_state(|state| {
-            let record = state.key(key)?.clone();
-            let for_all_keys = state.book().settings().automation_paused();
-            let paused = record.automation_paused.as_ref().or(for_all_keys).cloned();
-            Some((record, paused))
-        });
-        let blocked = with_pause.filter(|(record, paused)| {
-            self.blocked_moves.blocks((key, record), paused.clone(), identity, (cause, now))
-        });
-        match &blocked {
-            Some((_, Some(why))) => {
-                let text = format!("{cause}, and automatic failover is paused ({why})");
-                input.detections.set(key, Kind::AutomationPaused, text, now);
-            }
-            _ => input.detections.clear(key, Kind::AutomationPaused),
-        }
-        if blocked.is_some() {
-            self.health.attention.check(key, now + BLOCKED_AGAIN);
-        }
-        blocked.is_none()
-    }
+/// Whether this node has no session with a process that could sign for some key. A pause keeps leases in place, but not
+/// the leadership.
+fn lacks_signers(checked: &CheckedKeys) -> bool {
+    let stuck = checked.stuck_keys.iter().map(|stuck| stuck.cause);
+    let blocked =
+        checked.blocked_keys.iter().filter(|key| !key.has_standby && key.by != Obstacle::LeaderSuspected);
+    stuck.chain(blocked.map(|key| key.cause)).any(|cause| cause.has_no_process())
 }
 
 /// Yields after each [`KEYS_AT_ONCE`] keys, because the answers to peers and signers need the same thread.
@@ -320,6 +267,7 @@ mod tests {
                 detections: &detections,
                 is_leader,
                 hears_majority: true,
+                commit_wait: Duration::ZERO,
                 is_complete: true,
             };
             if at_ms == 2_000 {

@@ -122,6 +122,7 @@ impl Node {
             detections: &self.detections,
             is_leader: self.is_leader,
             hears_majority: self.hears_majority,
+            commit_wait: std::time::Duration::ZERO,
             is_complete: self.is_complete,
         };
         self.detector.tick(&input, now).await

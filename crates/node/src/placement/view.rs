@@ -2,10 +2,11 @@
 
 use crate::config::Failover;
 use crate::sessions::{Session, Table, of_signer};
-use interlock_core::{Holder, KeyId, KeyRecord, SignerId, State};
+use interlock_core::{Holder, KeyId, KeyRecord, Reason, SignerId, State};
 use interlock_planner::SlowParts;
+use interlock_planner::leader::{self, Contact};
 use interlock_planner::lease::{Facts, Process};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 /// The part of [`Facts`] that is common to all keys.
@@ -13,10 +14,14 @@ pub(crate) struct View<'a> {
     pub(crate) sessions: &'a Table,
     pub(crate) settings: &'a Failover,
     pub(crate) in_maintenance: Vec<SignerId>,
-    pub(crate) is_all_paused: bool,
+    /// Why automatic failover is paused for all keys.
+    pub(crate) all_paused: Option<Reason>,
     pub(crate) slow_parts: SlowParts,
     /// The last moment at which each of these keys was held. No holder could sign then.
     pub(crate) held_at: BTreeMap<KeyId, Instant>,
+    /// The keys whose identity leases are known to have expired.
+    pub(crate) expired: BTreeSet<KeyId>,
+    pub(crate) is_leader_suspected: bool,
     pub(crate) now: Instant,
     pub(crate) watching_since: Instant,
 }
@@ -29,9 +34,11 @@ impl<'a> View<'a> {
             sessions,
             settings,
             in_maintenance: wishes.in_maintenance().to_vec(),
-            is_all_paused: wishes.automation_paused().is_some(),
+            all_paused: wishes.automation_paused().cloned(),
             slow_parts: SlowParts::default(),
             held_at: BTreeMap::new(),
+            expired: BTreeSet::new(),
+            is_leader_suspected: false,
             now,
             watching_since: now,
         }
@@ -63,7 +70,9 @@ impl<'a> View<'a> {
                 .filter(|primary| !primary.is_suspended)
                 .map(|primary| &primary.signer),
             in_maintenance: &self.in_maintenance,
-            is_paused: self.is_all_paused || record.automation_paused.is_some(),
+            is_paused: self.all_paused.is_some() || record.automation_paused.is_some(),
+            is_lease_expired: self.expired.contains(&key),
+            is_leader_suspected: self.is_leader_suspected,
         }
     }
 
@@ -91,4 +100,11 @@ impl<'a> View<'a> {
     pub(crate) fn is_silent(&self, session: &Session) -> bool {
         self.now.saturating_duration_since(session.quiet_since()) >= self.settings.heartbeat_timeout()
     }
+}
+
+pub(super) fn dropped_together(sessions: &Table, settings: &Failover, now: Instant) -> bool {
+    let contacts = sessions
+        .values()
+        .map(|session| Contact { quiet_since: session.quiet_since(), closed_at: session.closed_at });
+    leader::dropped_together(contacts, settings, now)
 }

@@ -17,7 +17,7 @@ mod suspicion;
 mod trial;
 
 pub use follow::Holders;
-pub use suspicion::{Response, Suspicion};
+pub use suspicion::{Contact, Response, Suspicion, dropped_together};
 pub use trial::{NodeTime, NodeTrial};
 
 use crate::lease::{ClusterDelays, Stall};

@@ -1,6 +1,7 @@
 //! What the planner decides about a lease, and how an operator reads that.
 
 use super::cause::{AUTOMATIC, Cause};
+use super::{Facts, Obstacle};
 use derive_more::Display;
 use interlock_core::{Holder, Protocol, Reason, SignerId};
 use interlock_health::SlowPart;
@@ -33,6 +34,13 @@ pub enum Decision {
         cause: Cause,
     },
     Move(Move),
+    /// The holder has failed, but its lease may not move now.
+    Blocked {
+        by: Obstacle,
+        cause: Cause,
+        /// `None`: no standby is ready either.
+        to: Option<Holder>,
+    },
     /// The holder has failed, but no standby is ready.
     NoCandidate {
         cause: Cause,
@@ -102,6 +110,11 @@ pub enum Evidence {
 }
 
 impl Move {
+    /// Whether the move still takes place. Ask this before and after its drain, because a drain takes time.
+    pub fn is_still_possible(&self, facts: &Facts<'_>) -> bool {
+        !facts.is_paused && facts.is_ready(&self.to)
+    }
+
     /// The reason in the log. [`Cause::of_reason`] reads it back.
     pub fn reason(&self, protocol: Protocol) -> Reason {
         let cause = self.cause.text(protocol);
@@ -113,9 +126,10 @@ impl Move {
 }
 
 impl Decision {
-    pub(super) fn ends_at(&self) -> Option<Instant> {
+    pub(super) fn ends_at(&self, now: Instant) -> Option<Instant> {
         match self {
             Self::Wait { until, .. } => Some(*until),
+            Self::Blocked { by, .. } => Some(now + by.pause()),
             Self::Probation { again_at, .. }
             | Self::Keep(Stay::PrimaryNotOnTime { again_at } | Stay::PrimaryNodeLate { again_at }) => {
                 Some(*again_at)
@@ -125,7 +139,7 @@ impl Decision {
     }
 
     /// Continues the words "the lease".
-    pub fn explain(&self, facts: &super::Facts<'_>) -> String {
+    pub fn explain(&self, facts: &Facts<'_>) -> String {
         let protocol = facts.record.chain.protocol();
         let later = |cause: Cause, until: Instant| {
             let seconds = (until - facts.now).as_millis().div_ceil(1_000);
@@ -133,7 +147,9 @@ impl Decision {
         };
         match self {
             Self::Keep(stay) => format!("stays: {stay}"),
-            Self::NoCandidate { cause } => format!("stays: {}", cause.without_candidate(protocol)),
+            Self::NoCandidate { cause } | Self::Blocked { cause, to: None, .. } => {
+                format!("stays: {}", cause.without_candidate(protocol))
+            }
             _ if facts.is_paused => format!("stays: {}", Stay::Paused),
             Self::Wait { cause, until } => later(*cause, *until),
             Self::Probation { until, setback: None, .. } => later(Cause::Primary, *until),
@@ -141,7 +157,11 @@ impl Decision {
                 format!("{}; the wait began again: {part}", later(Cause::Primary, *until))
             }
             Self::Measure { cause } => format!("moves if a trial agrees: {cause}"),
-            Self::Move(Move { to, cause, drain: None, .. }) if facts.has_identity_lease() => {
+            Self::Blocked { by: Obstacle::Paused, .. } => format!("stays: {}", Stay::Paused),
+            Self::Blocked { by: Obstacle::LeaderSuspected, cause, .. } => {
+                format!("stays: {}, but the leader may be the one that is disconnected", cause.text(protocol))
+            }
+            Self::Blocked { by: Obstacle::NotExpired, cause, to: Some(to) } => {
                 format!("moves to {} once it has expired: {}", to.signer, cause.text(protocol))
             }
             Self::Move(Move { to, cause, .. }) => format!("moves to {}: {}", to.signer, cause.text(protocol)),

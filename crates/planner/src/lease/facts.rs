@@ -13,7 +13,7 @@ pub struct Facts<'a> {
     pub now: Instant,
     /// Since when this node observes the sessions as the leader. Earlier silence does not count.
     pub watching_since: Instant,
-    /// When the guard cluster last committed late or not at all, or held this key. Earlier requests do not count
+    /// When the guard cluster last [failed](super::ClusterFailure), or held this key. Earlier requests do not count
     /// against a holder.
     pub cluster_failed_at: Option<Instant>,
     pub settings: &'a Failover,
@@ -28,6 +28,10 @@ pub struct Facts<'a> {
     pub in_maintenance: &'a [SignerId],
     /// Automatic failover is paused, for this key or for all.
     pub is_paused: bool,
+    /// The holder of an identity lease has not renewed it for so long that its validator has stopped.
+    pub is_lease_expired: bool,
+    /// This leader may itself be disconnected ([`crate::leader::Suspicion`]).
+    pub is_leader_suspected: bool,
 }
 
 /// One signer process, as its session shows it.

@@ -186,7 +186,7 @@ fn return_to_agent(facts: &Facts<'_>, memory: &Memory, primary: &Holder, until: 
     }
 }
 
-/// One sample clears no one. So the last part of the wait is a series of trials.
+/// A disk that stalls now and then passes one trial. So the last part of the wait is a series of trials.
 fn probation(facts: &Facts<'_>, memory: &Memory, until: Instant) -> Decision {
     let mut again_at = facts.now + (until - facts.now).saturating_sub(PROBATION);
     if let Some(trial) = &memory.trial {

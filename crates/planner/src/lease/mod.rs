@@ -11,6 +11,7 @@ mod health;
 mod history;
 mod improve;
 mod memory;
+mod obstacle;
 mod rank;
 mod record;
 mod stall;
@@ -21,6 +22,7 @@ pub use decision::{Decision, Drain, Evidence, Move, Plan, Stay};
 pub use facts::{Facts, Process};
 pub use health::{KeyHealth, KeyReport, Rhythm};
 pub use memory::Memory;
+pub use obstacle::{ClusterFailure, Obstacle};
 pub use rank::{Flaw, Standby, needs_force, rank};
 pub use record::{ClusterDelays, Stall};
 pub(crate) use trial::loses_blocks;
@@ -32,9 +34,6 @@ use interlock_core::{Holder, KeyState};
 use std::time::Instant;
 
 /// Decides what happens with a lease now. Call [`Memory::observe`] with each change of the facts.
-///
-/// A failed holder gets its decision even if automatic failover is paused, or its identity lease has not expired. The
-/// caller needs the cause for its alarm. The approval rules and the proposer refuse such a move.
 pub fn plan(facts: &Facts<'_>, memory: &Memory) -> Plan {
     if facts.record.state != KeyState::Active {
         return Plan { decision: Decision::Keep(Stay::Stopped), again_at: None };
@@ -47,8 +46,9 @@ pub fn plan(facts: &Facts<'_>, memory: &Memory) -> Plan {
         None if facts.record.policy.shared => Decision::Keep(Stay::Shared),
         None => improve::improve(facts, memory),
     };
+    let decision = obstacle::check(facts, decision);
 
-    let again_at = signals.again_at.into_iter().chain(decision.ends_at()).min();
+    let again_at = signals.again_at.into_iter().chain(decision.ends_at(facts.now)).min();
     Plan { decision, again_at }
 }
 

@@ -40,8 +40,9 @@ fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
         let steps = 1 + random.below(8);
         for _ in 0..steps {
             let name = pick(&mut random, &NAMES);
-            let line = match random.below(12) {
+            let line = match random.below(13) {
                 0 => "election".to_owned(),
+                12 => pick(&mut random, &["pause", "resume"]).to_owned(),
                 1 => format!("failover to {name}"),
                 2 => format!("maintenance of {name}"),
                 3 => format!("primary {name}"),
@@ -51,6 +52,7 @@ fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
             world.command(&line);
             world.command(&format!("run {} blocks", random.below(12)));
         }
+        world.command("resume");
         if !NAMES.iter().any(|name| world.is_good_place(name)) {
             world.command(&format!("{} is repaired", pick(&mut random, &NAMES)));
         }
@@ -101,6 +103,38 @@ fn an_identity_lease_returns_to_its_primary_and_leaves_a_running_holder_only_by_
         world.command(&format!("primary {primary}"));
         world.command("run 200 blocks");
         assert_eq!(world.holder(), if conduct == "obey" { primary } else { &holder }, "{}", world.transcript);
+    }
+}
+
+/// The world judges that no lease moves in a pause, and no identity lease before its end.
+#[test]
+fn a_failed_holder_is_replaced_when_its_obstacle_has_ended_and_not_before() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &[400]);
+        let loss = pick(&mut random, &["dies", "is cut off"]);
+        let (obstacle, blocks) = match random.below(3) {
+            0 => ("pause".to_owned(), 1 + random.below(50)),
+            1 => ("agents obey".to_owned(), 37),
+            _ => (format!("gamma {loss}"), 2),
+        };
+        world.command(&obstacle);
+        world.command(&format!("alpha {loss}"));
+        world.command(&format!("run {blocks} blocks"));
+        assert!(world.moves == 0 && !world.is_moving(), "{}", world.transcript);
+
+        world.command("resume");
+        world.command("run 3 blocks");
+        assert_eq!(world.moves, 1, "{}", world.transcript);
+    }
+}
+
+#[test]
+fn a_slow_guard_cluster_makes_no_holder_count_as_stalled() {
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &BLOCKS_MS);
+        world.command(&format!("commits take {} ms", 200 + random.below(2_000)));
+        world.command("run 20 blocks");
+        assert!(!world.transcript.contains("stalled"), "{}", world.transcript);
     }
 }
 

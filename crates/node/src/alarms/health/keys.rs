@@ -157,7 +157,7 @@ impl<'a> KeyLook<'a> {
             record,
             duplicate: None,
             viewpoint: self.viewpoint,
-            is_all_paused: view.is_all_paused,
+            is_all_paused: view.all_paused.is_some(),
             holder: holder.map(|holder| SignerFacts {
                 is_ready: lease.ready_process(&holder.signer).is_some(),
                 ..self.with_announcement(signer(view, key, &holder.signer, view.sessions.get(holder)))

@@ -11,12 +11,13 @@ use crate::api::Shared;
 use crate::api::answer::{no_verdict, unexpected_verdict};
 use crate::api::operator::{automation, candidates, keys};
 use crate::api::request::{find_applied, find_key};
+use crate::placement::Drained;
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
 use interlock_proto::v1::DrainOutcome;
 use interlock_proto::v1::failover_response::Outcome;
 use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tonic::Status;
 
 /// Continues if the caller stops waiting. By then the holder of an identity lease may have stopped its validator, and
@@ -63,17 +64,14 @@ pub(super) async fn failover(
     let warning = candidates::warning(shared, key, &record, &to);
     // A fenced holder cannot finish its height, so there is no drain.
     let is_drained = needs_stop || (!request.force && grounds.is_none());
-    let moving = is_drained.then(|| shared.drains.begin(key, &who.to_string(), &to)).transpose();
-    let moving = moving.map_err(|error| Status::failed_precondition(error.to_string()))?;
-    let mut waited = None;
-    if let Some(moving) = &moving {
+    let prepared = if is_drained {
         let limit = shared.executor.view(|view| view.facts(key, &record).drain_limit());
-        waited = shared.executor.drain(moving, (key, &record), limit).await;
-        if let Err(status) = candidates::check_still_there(shared, key, &record, &to) {
-            moving.cancel();
-            return Err(status);
-        }
-    }
+        let confirm = |_| candidates::check_still_there(shared, key, &record, &to);
+        Some(shared.executor.prepare_grant((key, &record), &who.to_string(), &to, limit, confirm).await?)
+    } else {
+        None
+    };
+    let waited = prepared.as_ref().and_then(|(_, drained)| *drained);
     if needs_stop && let Some(refusal) = refuse_if_not_stopped(shared, key, &record, waited) {
         return Ok(refusal);
     }
@@ -103,7 +101,7 @@ fn refuse_if_not_stopped(
     shared: &Shared,
     key: KeyId,
     record: &KeyRecord,
-    waited: Option<(DrainOutcome, Duration)>,
+    waited: Drained,
 ) -> Option<v1::FailoverResponse> {
     let holder = record.holder.as_ref()?;
     let cause = match waited {
@@ -184,11 +182,7 @@ fn coming_return(record: &KeyRecord, holder: &Holder) -> Option<String> {
     ))
 }
 
-fn answer(
-    outcome: Outcome,
-    previous: Option<&Holder>,
-    waited: Option<(DrainOutcome, Duration)>,
-) -> v1::FailoverResponse {
+fn answer(outcome: Outcome, previous: Option<&Holder>, waited: Drained) -> v1::FailoverResponse {
     v1::FailoverResponse {
         outcome: Some(outcome),
         previous: previous.map(holder_to_wire),

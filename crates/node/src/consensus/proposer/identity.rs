@@ -10,6 +10,7 @@ use interlock_core::identity::{Gate, Move, Receipt, lease_ttl};
 use interlock_core::{Action, Command, Epoch, Grounds, Holder, KeyId, KeyRecord};
 use interlock_host::Mutex;
 use interlock_store::{LeaderId, Raft, StateHandle};
+use std::collections::BTreeSet;
 use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
@@ -99,6 +100,19 @@ impl IdentityLeases {
         }
         let left = self.gate().left(key, ttl, self.now());
         (!left.is_zero()).then_some((holder, left))
+    }
+
+    /// Those of these keys whose identity leases have expired.
+    pub(crate) fn expired(&self, keys: &[KeyId]) -> BTreeSet<KeyId> {
+        let leases: Vec<(KeyId, Duration)> = self.state.read(|applied| {
+            keys.iter().filter_map(|key| Some((*key, lease_ttl(applied.state.key(*key)?)?))).collect()
+        });
+        let (gate, now) = (self.gate(), self.now());
+        leases
+            .into_iter()
+            .filter(|(key, ttl)| gate.left(*key, *ttl, now).is_zero())
+            .map(|(key, _)| key)
+            .collect()
     }
 
     fn record(&self, key: KeyId) -> Option<KeyRecord> {

@@ -471,6 +471,7 @@ impl World {
             detections: &Detections::default(),
             is_leader: true,
             hears_majority: true,
+            commit_wait: Duration::ZERO,
             is_complete: true,
         };
         let decided = detector.tick(&seen, now).now_or_never().expect("one key is looked at without a pause");

@@ -6,7 +6,7 @@ use interlock_core::cometbft::{LastApproved, Position, Step};
 use interlock_core::{Holder, Watermark};
 use interlock_health::{Part, allowed_wait};
 use interlock_planner::lease::{KeyHealth, KeyReport, Measured, Stall};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The default of `hold_ms`.
 const HOLD_MS: u64 = 800;
@@ -101,6 +101,12 @@ impl World {
         }
     }
 
+    /// How long the approval of the holder has waited so far.
+    pub(super) fn commit_wait(&self) -> Duration {
+        let signing = self.places.iter().find(|place| place.is_signing).and_then(|place| place.open);
+        ms(signing.map_or(0, |(_, since_ms)| (self.now_ms - since_ms).min(self.commit_ms)))
+    }
+
     pub(super) fn measure(&self, place: &Place) -> Measured {
         Measured {
             sync: ms(self.sync_ms(place)),
@@ -173,7 +179,7 @@ impl World {
                 Some(_) if place.is_signing => {}
                 Some((position, _)) if Some(position) <= self.signed => self.answer(index),
                 Some((position, _)) if self.holds(place) && !is_moving => {
-                    self.after(self.sync_ms(place).max(COMMIT_MS), Event::Signed(index, position));
+                    self.after(self.sync_ms(place).max(self.commit_ms), Event::Signed(index, position));
                     self.places[index].is_signing = true;
                     self.places[index].report.waiting = None;
                 }

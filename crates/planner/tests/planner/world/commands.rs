@@ -20,6 +20,7 @@ impl World {
         match line.split_whitespace().collect::<Vec<_>>()[..] {
             [] | ["#", ..] => {}
             ["blocks", "take", time, "ms"] => self.block_ms = time.parse().unwrap(),
+            ["commits", "take", time, "ms"] => self.commit_ms = time.parse().unwrap(),
             ["precommits", "follow", "after", time, "ms"] => self.precommit_ms = time.parse().unwrap(),
             ["run", count, "blocks"] => {
                 let before = self.lost;

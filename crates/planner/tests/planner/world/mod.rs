@@ -14,8 +14,10 @@ use interlock_core::{
     Policy, PublicKey, Reason, SignerId, State, Verdict,
 };
 use interlock_disk::sim::SplitMix;
+use interlock_planner::leader::{Contact, Response, Suspicion, dropped_together};
 use interlock_planner::lease::{
-    Decision, Drain, Facts, Memory, Move, NodeLead, Process, SignerTime, Trial, plan,
+    ClusterFailure, Decision, Drain, Facts, Memory, Move, NodeLead, Obstacle, Process, SignerTime, Trial,
+    plan,
 };
 use interlock_planner::{Failover, SlowParts};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +58,7 @@ pub(crate) struct World {
     pub(crate) transcript: String,
     pub(crate) now_ms: u64,
     pub(crate) block_ms: u64,
+    commit_ms: u64,
     pub(crate) lost: u64,
     pub(crate) moves: u64,
     start: Instant,
@@ -78,6 +81,10 @@ pub(crate) struct World {
     in_maintenance: Vec<SignerId>,
     is_paused: bool,
     elected_ms: u64,
+    /// When the holder last renewed its identity lease, or got it.
+    renewed_ms: u64,
+    suspicion: Suspicion,
+    cluster_failure: ClusterFailure,
     memory: Memory,
     slow_parts: SlowParts,
     moving: Option<Moving>,
@@ -107,6 +114,7 @@ impl World {
             transcript: String::new(),
             now_ms: 0,
             block_ms: 1_000,
+            commit_ms: COMMIT_MS,
             lost: 0,
             moves: 0,
             start,
@@ -125,6 +133,9 @@ impl World {
             in_maintenance: Vec::new(),
             is_paused: false,
             elected_ms: 0,
+            renewed_ms: 0,
+            suspicion: Suspicion::default(),
+            cluster_failure: ClusterFailure::default(),
             memory: Memory::default(),
             slow_parts: SlowParts::default(),
             moving: None,
@@ -158,11 +169,7 @@ impl World {
     fn facts(&self) -> Facts<'_> {
         let mut processes = Vec::new();
         for place in &self.places {
-            let (heard_at, closed_at) = match place.life {
-                Life::Up => (self.now(), None),
-                Life::CutOff(at) => (at, None),
-                Life::Dead(at) => (at, Some(at)),
-            };
+            let Contact { quiet_since: heard_at, closed_at } = self.contact(place);
             let health = Some(&place.health);
             processes.push(Process {
                 id: &place.id,
@@ -177,7 +184,7 @@ impl World {
         Facts {
             now: self.now(),
             watching_since: self.start + ms(self.elected_ms),
-            cluster_failed_at: None,
+            cluster_failed_at: self.cluster_failure.at,
             settings: &self.settings,
             key: KEY,
             record: &self.record,
@@ -186,6 +193,33 @@ impl World {
             primary: self.primary.as_ref(),
             in_maintenance: &self.in_maintenance,
             is_paused: self.is_paused,
+            is_lease_expired: self.is_lease_expired(),
+            is_leader_suspected: self.response() != Response::ReplaceHolders,
+        }
+    }
+
+    fn is_lease_expired(&self) -> bool {
+        self.now_ms >= self.renewed_ms.max(self.elected_ms) + u64::from(TTL_MS)
+    }
+
+    fn response(&self) -> Response {
+        let contacts = self.places.iter().map(|place| self.contact(place));
+        let are_lost = dropped_together(contacts, &self.settings, self.now());
+        self.suspicion.respond(are_lost, &self.settings, self.start + ms(self.elected_ms), self.now())
+    }
+
+    fn contact(&self, place: &Place) -> Contact {
+        match place.life {
+            Life::Up => Contact { quiet_since: self.now(), closed_at: None },
+            Life::CutOff(at) => Contact { quiet_since: at, closed_at: None },
+            Life::Dead(at) => Contact { quiet_since: at, closed_at: Some(at) },
+        }
+    }
+
+    /// An agent that runs renews its lease all the time.
+    fn renew(&mut self) {
+        if self.places.iter().any(|place| self.holds(place) && place.life == Life::Up) {
+            self.renewed_ms = self.now_ms;
         }
     }
 
@@ -212,10 +246,13 @@ impl World {
             self.tick();
         }
         self.now_ms = end_ms;
+        self.renew();
     }
 
     fn tick(&mut self) {
+        self.renew();
         self.serve_requests();
+        self.cluster_failure.observe(&self.settings, true, self.commit_wait(), self.now());
         self.follow_drain();
         if self.moving.is_some() {
             return;
@@ -233,7 +270,14 @@ impl World {
         }
         match planned.decision {
             Decision::Measure { .. } => self.after(COMMIT_MS, Event::Trial),
-            Decision::Move(step) if !self.is_paused => {
+            Decision::Blocked { by: Obstacle::LeaderSuspected, .. }
+                if self.response() == Response::TransferLeadership =>
+            {
+                self.say(&format!("block {}: the leader offers its leadership", self.height));
+                self.suspicion.transfer_began(self.now());
+            }
+            Decision::Move(step) => {
+                assert!(!self.is_paused, "a move in a pause\n{}", self.transcript);
                 self.begin_move(step.to.clone(), step.reason(self.record.chain.protocol()), step.drain);
             }
             _ => {}
@@ -253,12 +297,16 @@ impl World {
         self.follow_drain();
     }
 
-    /// Without a drain, the proposer waits for the end of the lease. That ends only if its holder no longer renews.
+    /// Without a drain, the lease must have expired. That happens only if its holder no longer renews.
     fn begin_identity_move(&mut self, to: Holder, reason: Reason, drain: Option<Drain>) {
         let is_up = |id: &Holder| self.places.iter().any(|it| it.id == *id && it.life == Life::Up);
         let holder_runs = is_up(self.record.holder.as_ref().unwrap());
         match drain {
-            None => assert!(!holder_runs, "both hosts would be active\n{}", self.transcript),
+            None => assert!(
+                !holder_runs && self.is_lease_expired(),
+                "both hosts would be active\n{}",
+                self.transcript
+            ),
             Some(Drain { limit, must_finish }) => {
                 assert!(must_finish && limit > ms(TTL_MS.into()), "{drain:?}\n{}", self.transcript);
                 assert!(self.agents == Some(Agents::Obey), "it does not obey\n{}", self.transcript);
@@ -289,6 +337,7 @@ impl World {
         let Some(Moving { to, reason, .. }) = self.moving.take() else { return };
         self.say(&format!("block {}: the lease moves to {}; {reason}", self.height, to.signer));
         self.moves += 1;
+        self.renewed_ms = self.now_ms;
         self.not_included = 0;
         self.places.iter_mut().for_each(Place::forget_waits);
 
@@ -323,7 +372,7 @@ impl World {
                 .filter(|it| !self.holds(it) && it.life == Life::Up)
                 .map(times)
                 .collect(),
-            cluster: ms(COMMIT_MS),
+            cluster: ms(self.commit_ms),
             is_split: false,
             not_included: (self.not_included >= 3).then_some((3, 3)),
         };
