@@ -4,18 +4,15 @@
 //! to critical, or to a possible double sign. So does a second outage, while the first still counts for the jail,
 //! and a validator that leaves the set after a recovery.
 
+use super::recovery::Recovery;
 use super::{Alarm, AlarmId, Look, Member, Open};
 use crate::{Kind, Severity, Subject};
 use interlock_core::KeyId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// A subject leaves its incident after it was seen healthy for this long.
-pub const QUIET: Duration = Duration::from_mins(1);
 /// Subjects that fail within this time of each other share a page. A later one must not hide behind an acknowledgment.
 const TOGETHER: Duration = Duration::from_mins(1);
-/// After this time without a loss, leaving the set is no longer the effect of the outage before.
-const RECOVERY_MIN: Duration = Duration::from_secs(10);
 /// If more incidents of one kind begin together, they are one.
 const SEPARATE_MAX: usize = 4;
 
@@ -42,31 +39,27 @@ pub(super) fn release(open: &mut Open, look: &Look<'_>, elapsed: Duration) {
 
     open.members.retain(|id, member| {
         let Some(sight) = look.keys.sight(&member.subject) else { return false };
-        // Only the first time is news: a validator with the smallest stake can leave the set again and again.
-        if outside.contains(id) && !member.has_left_set {
-            member.has_left_set = true;
-            if member.recovered_for >= RECOVERY_MIN {
-                member.recovered_for = QUIET;
-            }
+        if outside.contains(id) {
+            member.recovery.saw_outside_set();
         }
-        if !failing.contains(id) && !sight.is_recovering {
-            member.recovered_for += elapsed;
-        } else if member.recovered_for < QUIET {
-            member.recovered_for = Duration::ZERO;
+        if failing.contains(id) || sight.is_recovering {
+            member.recovery.saw_failing();
+        } else {
+            member.recovery.saw_working(elapsed);
         }
 
         if let Some(alarms) = troubled.get(id) {
-            member.healthy_for = Duration::ZERO;
+            member.recovery.saw_trouble();
             member.keys.clear();
             if alarms.iter().all(|alarm| !alarm.keys.is_empty()) {
                 member.keys.extend(alarms.iter().flat_map(|alarm| alarm.keys.clone()));
             }
         } else if member.severity == Severity::Critical && sight.is_recovering {
-            member.healthy_for = Duration::ZERO;
+            member.recovery.saw_trouble();
         } else {
-            member.healthy_for += elapsed;
+            member.recovery.saw_no_trouble(elapsed);
         }
-        member.healthy_for < QUIET
+        member.recovery.stays()
     });
 }
 
@@ -120,7 +113,7 @@ fn newcomer(open: &Open, id: KeyId, due: &BTreeSet<AlarmId>, look: &Look<'_>) ->
     if let Some(member) = open.members.get(&id) {
         let is_outage = alarm.severity == Severity::Critical && kind != Kind::JailNear;
         let is_worse = rank(alarm.severity, kind) < rank(member.severity, member.kind);
-        let is_second = is_outage && member.recovered_for >= QUIET;
+        let is_second = is_outage && member.recovery.is_outage_over();
         if !is_worse && !is_second {
             return None;
         }
@@ -147,9 +140,7 @@ fn newcomer(open: &Open, id: KeyId, due: &BTreeSet<AlarmId>, look: &Look<'_>) ->
         text: alarm.text.clone(),
         keys: alarm.keys.clone(),
         joined_at: Some(look.now),
-        healthy_for: Duration::ZERO,
-        recovered_for: Duration::ZERO,
-        has_left_set: false,
+        recovery: Recovery::START,
     })
 }
 

@@ -7,7 +7,7 @@
 //! | incident | the subjects with alarms from one cause, until each was seen healthy for [`QUIET`] | `members` |
 //! | notice | what one receiver gets about an incident or an alarm | `notice`, `notifier` |
 //!
-//! Invariants: a subject belongs to at most one incident. Unknown ends nothing. Receivers learn only what the log
+//! Invariants: a subject belongs to at most one incident. An alarm stays open while its subject cannot be observed. Receivers learn only what the log
 //! has, so that the next leader can end it.
 
 mod alarms;
@@ -15,11 +15,12 @@ mod members;
 mod notice;
 mod notifier;
 mod open;
+mod recovery;
 
-pub use members::QUIET;
 pub use notice::{Audience, Notice, Style};
 pub use notifier::{Change, Notifier};
 pub use open::{Alarm, AlarmId, Member, Open};
+pub use recovery::QUIET;
 
 use crate::{Assessment, Problem};
 use interlock_core::KeyId;

@@ -3,11 +3,12 @@
 //! The member of an incident is stored like an alarm, with a label that is no kind.
 
 use super::RecordId;
+use super::recovery::Recovery;
 use crate::{Kind, Problem, Severity, Subject};
 use interlock_core::events::AlarmRecord;
 use interlock_core::{KeyId, KeyName};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// Of a text in the log.
 const TEXT_BYTES_MAX: usize = 1_000;
@@ -102,11 +103,7 @@ pub struct Member {
     pub(super) keys: Vec<KeyName>,
     /// `None`: under an earlier leader.
     pub(super) joined_at: Option<Instant>,
-    pub(super) healthy_for: Duration,
-    /// For how long only the count of earlier missed blocks has kept it. After the quiet time, that outage is over.
-    pub(super) recovered_for: Duration,
-    /// Since it joined, under this leader.
-    pub(super) has_left_set: bool,
+    pub(super) recovery: Recovery,
 }
 
 impl Member {
@@ -141,9 +138,7 @@ impl Member {
             text: record.text.split_once(": ").unwrap_or_default().1.to_owned(),
             keys: Vec::new(),
             joined_at: None,
-            healthy_for: Duration::ZERO,
-            recovered_for: Duration::ZERO,
-            has_left_set: false,
+            recovery: Recovery::START,
         })
     }
 }
