@@ -5,7 +5,7 @@ use crate::incident::Open;
 use crate::key::{KeyFacts, KeyHealth};
 use crate::kind::{Kind, Source};
 use crate::problem::{Problem, Severity, Subject};
-use crate::sight::{Sight, describe};
+use crate::visibility::{KeyVisibility, describe};
 use interlock_core::{KeyId, KeyName, KeyRecord, KeyState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -94,7 +94,7 @@ pub struct Assessment {
     /// Those of them that also affect a key without an outage.
     of_working_keys: BTreeSet<(Subject, Kind)>,
     /// For the keys that are listed, or have something open: what was seen, and their context.
-    sights: BTreeMap<KeyId, (Sight, String)>,
+    visibilities: BTreeMap<KeyId, (KeyVisibility, String)>,
     total: usize,
     stopped: usize,
     idle: usize,
@@ -115,12 +115,12 @@ impl Assessment {
             return;
         }
         self.total += 1;
-        self.stopped += usize::from(health.sight.is_stopped);
+        self.stopped += usize::from(health.visibility.is_stopped);
         self.idle += usize::from(health.activity.is_idle);
 
         // What the chain last showed stays a problem until a witness sees it again.
         for (&(_, kind), alarm) in self.open.alarms_of(facts.key) {
-            if health.sight.is_blind_to(kind) && !health.problems.iter().any(|it| it.kind == kind) {
+            if health.visibility.is_blind_to(kind) && !health.problems.iter().any(|it| it.kind == kind) {
                 health.problems.push(Problem::new(alarm.severity, kind, &alarm.subject, &alarm.text));
             }
         }
@@ -139,7 +139,8 @@ impl Assessment {
             self.add_problem(facts, problem);
         }
         if self.of_keys.len() > listed_before || self.open.has(facts.key) {
-            self.sights.insert(facts.key, (health.sight, describe(facts, health.sight, &self.hosts)));
+            self.visibilities
+                .insert(facts.key, (health.visibility, describe(facts, health.visibility, &self.hosts)));
         }
 
         let name = &facts.record.name;
@@ -204,17 +205,17 @@ impl Assessment {
     }
 
     /// For a subject with something open. `None`: an operator has retired or removed this key.
-    pub(crate) fn sight(&self, subject: &Subject) -> Option<Sight> {
+    pub(crate) fn visibility(&self, subject: &Subject) -> Option<KeyVisibility> {
         match subject {
-            Subject::Key(_, key) => Some(self.sights.get(key)?.0),
-            _ => Some(Sight::default()),
+            Subject::Key(_, key) => Some(self.visibilities.get(key)?.0),
+            _ => Some(KeyVisibility::default()),
         }
     }
 
     /// Where the subject is, and what still works.
     pub(crate) fn context(&self, subject: &Subject) -> Option<String> {
         if let Subject::Key(_, key) = subject {
-            return Some(self.sights.get(key)?.1.clone());
+            return Some(self.visibilities.get(key)?.1.clone());
         }
         let keys = format!("{} of {} keys can sign", self.total - self.stopped, self.total);
         Some(match self.hosts.get(subject) {

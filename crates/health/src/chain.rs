@@ -4,8 +4,8 @@ use crate::expiry::rough_time;
 use crate::key::KeyFacts;
 use crate::kind::Kind;
 use crate::problem::{Problem, Severity, Subject};
-use crate::sight::Course;
 use crate::uptime::{Losses, seconds_for};
+use crate::visibility::KeyTimeline;
 use interlock_core::text::word;
 use interlock_core::witness::{Block, Outcome, Standing};
 use std::ops::Range;
@@ -203,7 +203,7 @@ pub(crate) fn assess_chain(
     key: &Subject,
     is_explained: bool,
     was_losing: bool,
-    course: &Course,
+    timeline: &KeyTimeline,
 ) -> Vec<Problem> {
     let Some(chain) = facts.chain else { return Vec::new() };
     // Outside the validator set, the wait cannot end, and costs no block.
@@ -221,7 +221,7 @@ pub(crate) fn assess_chain(
             key,
             "jailed for downtime, or by another rule such as too little own stake: unjail it",
         )),
-        Some(Standing::NotInSet) if course.was_in_set => {
+        Some(Standing::NotInSet) if timeline.was_in_set => {
             Some(Problem::new(Severity::Critical, Kind::NotInSet, key, "not in the validator set any more"))
         }
         Some(Standing::NotInSet) => Some(Problem::of(Kind::NotInSet, key, "not in the validator set")),
@@ -233,7 +233,7 @@ pub(crate) fn assess_chain(
             key,
             "slashed, permanently: find and stop the copy that signed, because other keys may have the same copy",
         )),
-        Some(Standing::Active | Standing::Exiting) if !is_explained && course.loses_attestations(facts) => {
+        Some(Standing::Active | Standing::Exiting) if !is_explained && timeline.loses_attestations(facts) => {
             let text = "the chain lacks its attestations: check that its validator client has the key, and its beacon node";
             Some(Problem::of(Kind::MissingBlocks, key, text))
         }

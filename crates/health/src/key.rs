@@ -8,10 +8,10 @@ use crate::problem::{Problem, Severity, Subject};
 use crate::report::{RefusalCause, Refusals};
 use crate::rhythm::{Rhythm, SILENCE_MIN};
 use crate::shares::{assess_old_shares, assess_shares};
-use crate::sight::{Course, Sight};
 use crate::signers::{
     SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, explain_announced, limit_absence,
 };
+use crate::visibility::{KeyTimeline, KeyVisibility};
 use interlock_core::text::word;
 use interlock_core::witness::Standing;
 use interlock_core::{KeyId, KeyRecord, KeyState, Policy, Position, Protocol, Rule};
@@ -107,7 +107,7 @@ pub struct KeyHealth {
     /// The problems that its signers have with it.
     pub of_signers: Vec<Problem>,
     pub activity: Activity,
-    pub sight: Sight,
+    pub visibility: KeyVisibility,
 }
 
 impl KeyHealth {
@@ -124,7 +124,7 @@ pub struct KeyHistory {
     is_reported: bool,
     new_height_at: Option<Instant>,
     rhythm: Rhythm,
-    course: Course,
+    timeline: KeyTimeline,
     /// The last look at which something else explained a silence.
     explained_at: Option<Instant>,
     /// The last look at which its signers had the problem that no client asks them.
@@ -213,13 +213,13 @@ impl KeyHistory {
         let late_report = facts.record.stopped_by_report();
         problems.extend(late_report.map(|reason| Problem::of(Kind::LateReport, &key, reason.as_str())));
         let explains = |problem: &Problem| problem.stops_signing() || problem.kind == Kind::HolderNotHeard;
-        self.course.observe(facts, now);
+        self.timeline.observe(facts, now);
         problems.extend(assess_chain(
             facts,
             &key,
             problems.iter().any(explains),
             self.first_seen.has(&Kind::LosingBlocks),
-            &self.course,
+            &self.timeline,
         ));
         let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
         if is_explained {
@@ -255,8 +255,8 @@ impl KeyHistory {
         }
         explain_announced(facts, &mut problems, &of_signers);
 
-        let sight = self.sight(facts, &problems, &activity, now);
-        KeyHealth { problems, advice, of_signers, activity, sight }
+        let visibility = self.visibility(facts, &problems, &activity, now);
+        KeyHealth { problems, advice, of_signers, activity, visibility }
     }
 
     /// The signer has paged long before its keys become silent. After that outage, each key needs time for its duty.
@@ -280,15 +280,21 @@ impl KeyHistory {
         self.silence_max(facts).unwrap_or(SILENCE_MIN) / 2
     }
 
-    fn sight(&self, facts: &KeyFacts<'_>, problems: &[Problem], activity: &Activity, now: Instant) -> Sight {
-        let mut sight = self.course.sight(facts, now);
-        sight.is_stopped = problems.iter().any(Problem::stops_signing);
-        sight.is_idle = activity.is_idle && !facts.owes_nothing();
+    fn visibility(
+        &self,
+        facts: &KeyFacts<'_>,
+        problems: &[Problem],
+        activity: &Activity,
+        now: Instant,
+    ) -> KeyVisibility {
+        let mut visibility = self.timeline.visibility(facts, now);
+        visibility.is_stopped = problems.iter().any(Problem::stops_signing);
+        visibility.is_idle = activity.is_idle && !facts.owes_nothing();
 
         // After an outage, a silence is no problem for some time. But it is no recovery either.
         let is_judged = problems.iter().any(|problem| problem.kind.source() == Source::Signatures);
-        sight.is_recovering |= sight.is_idle && !is_judged && self.is_overdue(facts, activity);
-        sight
+        visibility.is_recovering |= visibility.is_idle && !is_judged && self.is_overdue(facts, activity);
+        visibility
     }
 
     fn is_overdue(&self, facts: &KeyFacts<'_>, activity: &Activity) -> bool {

@@ -29,11 +29,11 @@ mod process;
 mod report;
 mod rhythm;
 mod shares;
-mod sight;
 mod signers;
 mod slow;
 pub mod times;
 pub mod uptime;
+mod visibility;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
@@ -55,6 +55,6 @@ pub use report::{
     Shares, SignerReport, Unreadable, one_line,
 };
 pub use rhythm::LOOK_EVERY;
-pub use sight::Sight;
 pub use signers::{Link, SignerFacts};
 pub use slow::{Part, STALLS_KEPT, STALLS_MIN, SlowPart, allowed_wait, stall_after};
+pub use visibility::KeyVisibility;

@@ -46,8 +46,9 @@ impl History {
         for (&id, problem) in &found {
             let mut alarm = Alarm::of(problem, look.unix_ms);
             // While each block has the vote, only time lowers the count of missed blocks.
-            let sight = look.keys.sight(&problem.subject).unwrap_or_default();
-            alarm.is_muted |= id.1 == Kind::JailNear && !sight.is_recovering && !sight.is_blind_to(id.1);
+            let visibility = look.keys.visibility(&problem.subject).unwrap_or_default();
+            alarm.is_muted |=
+                id.1 == Kind::JailNear && !visibility.is_recovering && !visibility.is_blind_to(id.1);
             // The failure detector has waited already.
             let is_detected = id.1.source() == Source::Detector && !problem.is_expected;
 
@@ -115,9 +116,9 @@ impl History {
         found: &Found<'_>,
         look: &Look<'_>,
     ) -> bool {
-        let Some(sight) = look.keys.sight(&alarm.subject) else { return false };
+        let Some(visibility) = look.keys.visibility(&alarm.subject) else { return false };
         let time_to_find = match kind.source() {
-            Source::Detector => look.detector_wait.saturating_add(sight.lease_wait),
+            Source::Detector => look.detector_wait.saturating_add(visibility.lease_wait),
             _ => TIME_TO_FIND,
         };
         if alarm.is_inherited && self.led < time_to_find {
@@ -127,7 +128,7 @@ impl History {
         let mut links = Kind::ALL.iter().filter(|kind| kind.source() == Source::Link);
         match kind.source() {
             Source::Report => links.any(|link| found.contains_key(&(subject, *link))),
-            _ => sight.may_hide(kind),
+            _ => visibility.may_hide(kind),
         }
     }
 }

@@ -38,11 +38,11 @@ pub(super) fn release(open: &mut Open, look: &Look<'_>, elapsed: Duration) {
     }
 
     open.members.retain(|id, member| {
-        let Some(sight) = look.keys.sight(&member.subject) else { return false };
+        let Some(visibility) = look.keys.visibility(&member.subject) else { return false };
         if outside.contains(id) {
             member.recovery.saw_outside_set();
         }
-        if failing.contains(id) || sight.is_recovering {
+        if failing.contains(id) || visibility.is_recovering {
             member.recovery.saw_failing();
         } else {
             member.recovery.saw_working(elapsed);
@@ -54,7 +54,7 @@ pub(super) fn release(open: &mut Open, look: &Look<'_>, elapsed: Duration) {
             if alarms.iter().all(|alarm| !alarm.keys.is_empty()) {
                 member.keys.extend(alarms.iter().flat_map(|alarm| alarm.keys.clone()));
             }
-        } else if member.severity == Severity::Critical && sight.is_recovering {
+        } else if member.severity == Severity::Critical && visibility.is_recovering {
             member.recovery.saw_trouble();
         } else {
             member.recovery.saw_no_trouble(elapsed);

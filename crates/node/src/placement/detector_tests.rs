@@ -246,7 +246,7 @@ fn no_part_of_the_detector_knows_a_wall_clock() {
         include_str!("view.rs"),
         include_str!("driver.rs"),
         include_str!("tick.rs"),
-        include_str!("signer_health.rs"),
+        include_str!("lease_checker.rs"),
         include_str!("watch.rs"),
         include_str!("../sessions/mod.rs"),
     ];

@@ -5,9 +5,9 @@ use crate::consensus::raft::Peers;
 use crate::placement::Cause;
 use crate::placement::Executor;
 use crate::placement::commit_wait::CommitWait;
+use crate::placement::lease_checker::{DuplicateSigner, LeaseMove, StuckKey};
 use crate::placement::outcome::{Event, FailedMoves, log_moves, log_stuck_keys};
 use crate::placement::overrun::{Freeze, ReportedSignature, confirm};
-use crate::placement::signer_health::{DuplicateSigner, LeaseMove, StuckKey};
 use crate::placement::tick::{Decisions, Detector, TickInput, give_way};
 use interlock_core::Verdict;
 use interlock_core::events::{Act, Note};
@@ -66,7 +66,7 @@ impl Running {
     fn new(executor: Arc<Executor>, peers: Arc<Peers>) -> (Self, mpsc::UnboundedReceiver<Event>) {
         let (events, results) = mpsc::unbounded_channel();
         let mut detector = Detector::new(executor.settings.clone(), Instant::now());
-        detector.health.memories = Arc::clone(&executor.findings.memories);
+        detector.checker.memories = Arc::clone(&executor.findings.memories);
         let running = Self {
             applied: executor.cluster.state.subscribe(),
             executor,
@@ -155,7 +155,7 @@ impl Running {
                 Ok(entry) => {
                     self.note_operators_transfer(&entry);
                     for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
-                        self.detector.health.applied(&self.detector.settings, command, verdict, now);
+                        self.detector.checker.applied(&self.detector.settings, command, verdict, now);
                         self.executor.findings.note_denial(command, verdict);
                     }
                 }
@@ -252,15 +252,15 @@ impl Running {
                     // A failover that is not committed, or has an unknown outcome, is decided again. The pause prevents
                     // more attempts than the log can take.
                     self.detector
-                        .health
+                        .checker
                         .answered(lease_move.key, if outcome.is_ok() { now } else { now + pause });
                 }
             }
             // If the check was not conclusive, the next tick checks again.
-            Event::ReportChecked(key) => self.detector.health.answered(key, now + READ_TIMEOUT),
+            Event::ReportChecked(key) => self.detector.checker.answered(key, now + READ_TIMEOUT),
             Event::NotDrained(key) => {
-                self.detector.health.change_memory(key, |memory| memory.record_failed_drain(now));
-                self.detector.health.answered(key, now);
+                self.detector.checker.change_memory(key, |memory| memory.record_failed_drain(now));
+                self.detector.checker.answered(key, now);
             }
         }
     }

@@ -97,9 +97,9 @@ async fn a_failover_that_failed_is_tried_again_after_a_pause() {
         step: Move { to: holder("beta", 1), cause: Cause::Unfit, since, evidence: None, drain: None },
     };
     for error in [not_proposed("refused"), ProposeError::Unknown("late".to_owned())] {
-        assert!(running.detector.health.mark_in_flight(key));
+        assert!(running.detector.checker.mark_in_flight(key));
         running.handle(Event::Moved(vec![(step.clone(), Err(error))]), since).await;
-        let attention = &mut running.detector.health.attention;
+        let attention = &mut running.detector.checker.attention;
         assert_eq!(
             (attention.take(since, 9), attention.take(since + Duration::from_secs(2), 9)),
             (vec![], vec![key])
@@ -139,7 +139,7 @@ async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_late
     assert_eq!(alarms(&node), [keys[0], keys[1]].map(|key| (key, Kind::SignedUnapproved)));
     for key in keys {
         assert!(matches!(node.record(key).state, KeyState::Frozen { .. }));
-        assert!(running.detector.health.mark_in_flight(key), "no command is in flight any more");
+        assert!(running.detector.checker.mark_in_flight(key), "no command is in flight any more");
     }
 }
 

@@ -3,7 +3,7 @@
 //! | | Leases | Leadership |
 //! |---|---|---|
 //! | facts | `view`, `watch`, `commit_wait` | `survey` |
-//! | calls the planner | `tick`, `attention`, `signer_health` | `leader` |
+//! | calls the planner | `tick`, `attention`, `lease_checker` | `leader` |
 //! | moves | `driver`, `executor`, `drain` | `leader` |
 //!
 //! `blocked` tells why a lease stays. `overrun` freezes a key after a signature without an approval. `detections`, `counts` and `denials` are facts for
@@ -22,9 +22,9 @@ pub(crate) mod drain;
 mod driver;
 mod executor;
 mod leader;
+mod lease_checker;
 mod outcome;
 mod overrun;
-mod signer_health;
 mod survey;
 mod tick;
 pub(crate) mod trials;
@@ -40,7 +40,7 @@ mod candidates_tests;
 #[cfg(test)]
 mod detector_tests;
 #[cfg(test)]
-mod signer_health_tests;
+mod lease_checker_tests;
 #[cfg(test)]
 mod stall_tests;
 #[cfg(test)]

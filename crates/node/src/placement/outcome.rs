@@ -1,7 +1,7 @@
 //! Handles and logs the results of the driver's tasks.
 
 use crate::consensus::proposer::ProposeError;
-use crate::placement::signer_health::{LeaseMove, StuckKey};
+use crate::placement::lease_checker::{LeaseMove, StuckKey};
 use interlock_core::{KeyId, Verdict};
 use interlock_planner::lease::Move;
 use interlock_planner::times::TICK;

@@ -11,7 +11,7 @@ use crate::placement::View;
 use crate::placement::attention::Attention;
 use crate::placement::blocked::BlockedLog;
 use crate::placement::drain::Drains;
-use crate::placement::signer_health::{CheckedKeys, SignerHealth};
+use crate::placement::lease_checker::{CheckedKeys, LeaseChecker};
 use crate::placement::view::dropped_together;
 use crate::placement::watch::Watch;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
@@ -53,7 +53,7 @@ pub(super) struct TickInput<'a, S> {
     pub(super) is_complete: bool,
 }
 
-/// The decisions of one tick. Call [`SignerHealth::answered`] for each key with a lease move or a reported signature.
+/// The decisions of one tick. Call [`LeaseChecker::answered`] for each key with a lease move or a reported signature.
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
     pub(super) checked: CheckedKeys,
@@ -68,7 +68,7 @@ pub(super) struct Decisions {
 #[derive(Debug)]
 pub(super) struct Detector {
     pub(super) settings: Failover,
-    pub(super) health: SignerHealth,
+    pub(super) checker: LeaseChecker,
     pub(super) slow_parts: SlowParts,
     watch: Watch,
     suspicion: Suspicion,
@@ -81,7 +81,7 @@ impl Detector {
     pub(super) fn new(settings: Failover, now: Instant) -> Self {
         Self {
             settings,
-            health: SignerHealth::default(),
+            checker: LeaseChecker::default(),
             slow_parts: SlowParts::default(),
             watch: Watch::new(now),
             suspicion: Suspicion::default(),
@@ -95,7 +95,7 @@ impl Detector {
     pub(super) fn next_tick(&mut self, sessions: &Sessions, last_tick: Instant) -> Instant {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         let silence = self.leading_since.and_then(|_| sessions.next_silence(timeout));
-        let due = silence.into_iter().chain(self.health.attention.next_at()).min();
+        let due = silence.into_iter().chain(self.checker.attention.next_at()).min();
         self.watch.plan(last_tick, silence.is_some(), due)
     }
 
@@ -110,7 +110,7 @@ impl Detector {
         let news = input.sessions.take_news(now, timeout);
         if now.saturating_duration_since(self.forgot_at) >= ROUND {
             self.forgot_at = now;
-            self.health.forget(now);
+            self.checker.forget(now);
             self.blocked_log.forget_old(now);
         }
         let Some(watching_since) = self.watch.tick(input.is_leader, now) else {
@@ -121,15 +121,15 @@ impl Detector {
         let is_new_leader = self.leading_since.is_none();
         let leading_since = *self.leading_since.get_or_insert(now);
         if is_new_leader || !input.is_complete {
-            self.health.attention.check_all(all_keys(), now);
-        } else if self.health.attention.round_is_over(now) {
-            self.health.attention.begin_round(all_keys(), now);
+            self.checker.attention.check_all(all_keys(), now);
+        } else if self.checker.attention.round_is_over(now) {
+            self.checker.attention.begin_round(all_keys(), now);
         }
         for (number, key) in news.into_iter().enumerate() {
-            self.health.attention.check(key, now);
+            self.checker.attention.check(key, now);
             give_way(number).await;
         }
-        self.health.cluster_failure.observe(&self.settings, input.hears_majority, input.commit_wait, now);
+        self.checker.cluster_failure.observe(&self.settings, input.hears_majority, input.commit_wait, now);
         let are_lost = input.sessions.read(|table| dropped_together(table, &self.settings, now));
         let response = self.suspicion.respond(are_lost, &self.settings, leading_since, now);
 
@@ -143,9 +143,9 @@ impl Detector {
             self.suspicion.transfer_began(now);
         }
         let seek_signers = lacks_signers(&checked);
-        checked.reported.retain(|reported| self.health.mark_in_flight(reported.key));
+        checked.reported.retain(|reported| self.checker.mark_in_flight(reported.key));
         for lease_move in &checked.lease_moves {
-            self.health.mark_in_flight(lease_move.key);
+            self.checker.mark_in_flight(lease_move.key);
         }
         Decisions { checked, transfer_leadership, seek_signers }
     }
@@ -154,9 +154,9 @@ impl Detector {
     fn stop_checking(&mut self, detections: &Detections) {
         if self.leading_since.take().is_some() {
             detections.clear_all();
-            self.health.stop_leading();
+            self.checker.stop_leading();
         }
-        self.health.attention = Attention::default();
+        self.checker.attention = Attention::default();
     }
 
     /// Checks the keys that have changed, or whose time limit has ended.
@@ -169,17 +169,17 @@ impl Detector {
     ) -> CheckedKeys {
         let mut all = CheckedKeys::default();
         loop {
-            let mut keys = self.health.attention.take(now, KEYS_AT_ONCE);
+            let mut keys = self.checker.attention.take(now, KEYS_AT_ONCE);
             let taken = keys.len();
             if taken == 0 {
                 return all;
             }
-            input.drains.skip_moving(&mut keys, &mut self.health.attention, now);
+            input.drains.skip_moving(&mut keys, &mut self.checker.attention, now);
             let expired = match input.identity {
                 Some(identity) => identity.expired(&keys),
                 None => keys.iter().copied().collect(),
             };
-            let (settings, health) = (&self.settings, &mut self.health);
+            let (settings, checker) = (&self.settings, &mut self.checker);
             let checked = input.sessions.read(|sessions| {
                 input.state.read_state(|state| {
                     let slow_parts = self.slow_parts.clone();
@@ -192,7 +192,7 @@ impl Detector {
                         watching_since,
                         ..View::new(sessions, settings, state, now)
                     };
-                    health.tick(&view, state, &keys)
+                    checker.tick(&view, state, &keys)
                 })
             });
             let paused = checked.blocked_keys.iter().filter(|blocked| blocked.pause.is_some());
@@ -271,7 +271,7 @@ mod tests {
                 is_complete: true,
             };
             if at_ms == 2_000 {
-                detector.health.answered(key, at(at_ms));
+                detector.checker.answered(key, at(at_ms));
             }
             let decided = detector.tick(&input, at(at_ms)).now_or_never();
             decided.expect("a tick at one key waits for nobody").checked.lease_moves.len()

@@ -92,7 +92,7 @@ impl Node {
     fn apply(&mut self, key: KeyId, action: Action) {
         let command = command(key, action);
         let verdict = self.apply_unseen(&command);
-        self.detector.health.applied(&self.world.settings, &command, &verdict, self.world.at(self.now_ms));
+        self.detector.checker.applied(&self.world.settings, &command, &verdict, self.world.at(self.now_ms));
     }
 
     fn says(&mut self, process: Holder, report: KeyReport) {
@@ -391,11 +391,11 @@ async fn the_highest_signature_without_an_approval_is_reported_even_by_a_process
     assert_eq!(reported(&mut node).await, [(beta(), 7)]);
     node.ends(&beta());
     assert_eq!(reported(&mut node).await, [], "it is being checked");
-    node.detector.health.answered(key, node.world.at(node.now_ms));
+    node.detector.checker.answered(key, node.world.at(node.now_ms));
     assert_eq!(reported(&mut node).await, [(beta(), 7)]);
     node.raise(0, Kind::SignedUnapproved);
     node.apply(key, freeze(1));
-    node.detector.health.answered(key, node.world.at(node.now_ms));
+    node.detector.checker.answered(key, node.world.at(node.now_ms));
     assert_eq!(reported(&mut node).await, []);
     assert_eq!(node.alarms(), [(0, Kind::SignedUnapproved)], "a freeze does not end the alarm");
 }
@@ -408,6 +408,6 @@ async fn the_next_tick_is_no_later_than_the_next_time_limit() {
         (next - node.world.at(node.now_ms)).as_millis()
     };
     assert_eq!(next_ms(&mut node, 450), 500, "then the signers are unreachable");
-    node.detector.health.attention.check(node.keys[0], node.world.at(node.now_ms + 30));
+    node.detector.checker.attention.check(node.keys[0], node.world.at(node.now_ms + 30));
     assert_eq!(next_ms(&mut node, 0), 30);
 }

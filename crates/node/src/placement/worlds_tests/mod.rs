@@ -489,8 +489,8 @@ impl World {
 
     fn committed(&mut self, command: &Command, moved: Option<Move>, call: Option<(usize, Holder, u64)>) {
         let (verdict, now) = (self.apply(command), self.clock_of_leader());
-        let Detector { health, settings, .. } = &mut self.leader.detector;
-        health.applied(settings, command, &verdict, now);
+        let Detector { checker, settings, .. } = &mut self.leader.detector;
+        checker.applied(settings, command, &verdict, now);
         if let Some(moved) = moved {
             self.leader.gate.settle(moved);
         }

@@ -116,6 +116,6 @@ impl World {
     pub(super) fn end_move(&mut self) {
         self.leader.planned.take_if(|planned| planned.action.is_none());
         let again_at = self.clock_of_leader() + Duration::from_millis(20);
-        self.leader.detector.health.answered(self.key, again_at);
+        self.leader.detector.checker.answered(self.key, again_at);
     }
 }

@@ -113,7 +113,7 @@ impl AlarmMemory {
 
 /// What the failure detector remembers.
 #[derive(Debug, Default)]
-pub(crate) struct SignerHealth {
+pub(crate) struct LeaseChecker {
     pub(crate) attention: Attention,
     pub(super) memories: Memories,
     keys: HashMap<KeyId, AlarmMemory>,
@@ -123,7 +123,7 @@ pub(crate) struct SignerHealth {
     pub(super) cluster_failure: ClusterFailure,
 }
 
-impl SignerHealth {
+impl LeaseChecker {
     pub(crate) fn tick(&mut self, view: &View<'_>, state: &State, keys: &[KeyId]) -> CheckedKeys {
         let mut checked = CheckedKeys::default();
         for key in keys {

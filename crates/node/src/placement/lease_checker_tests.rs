@@ -3,7 +3,7 @@
 use super::Cause;
 use super::DETECTED_KINDS;
 use super::View;
-use super::signer_health::{CheckedKeys, SignerHealth};
+use super::lease_checker::{CheckedKeys, LeaseChecker};
 use super::testing::{World, holder, position, report};
 use crate::sessions::KeyReport;
 use interlock_core::cometbft::CometbftClaim;
@@ -23,7 +23,7 @@ const CLUSTER: ClusterId = ClusterId([1; 16]);
 struct Node {
     world: World,
     state: State,
-    health: SignerHealth,
+    checker: LeaseChecker,
     key: KeyId,
     log_index: u64,
 }
@@ -58,7 +58,7 @@ impl Node {
         let add = add.into_command(CLUSTER);
         let (key, state) = (add.key, State::genesis(CLUSTER));
         let mut node =
-            Self { world: World::new(), state, health: SignerHealth::default(), key, log_index: 0 };
+            Self { world: World::new(), state, checker: LeaseChecker::default(), key, log_index: 0 };
         node.apply(0, add);
         node
     }
@@ -66,7 +66,7 @@ impl Node {
     fn apply(&mut self, at_ms: u64, command: Command) {
         self.log_index += 1;
         let verdict = self.state.apply(LogPosition { log_index: self.log_index, item: 0 }, &command);
-        self.health.applied(&self.world.settings, &command, &verdict, self.world.at(at_ms));
+        self.checker.applied(&self.world.settings, &command, &verdict, self.world.at(at_ms));
     }
 
     fn hand_over(&mut self, at_ms: u64, to: &Holder, reason: &str) {
@@ -90,7 +90,7 @@ impl Node {
             let view = View::new(sessions, &world.settings, &self.state, world.at(at_ms));
             let held_at = world.sessions.key_files.held_at(view.now);
             let view = View { held_at, watching_since: world.watching_since, ..view };
-            self.health.tick(&view, &self.state, &keys)
+            self.checker.tick(&view, &self.state, &keys)
         })
     }
 }
@@ -122,12 +122,12 @@ fn nothing_is_decided_about_a_key_while_a_command_about_it_is_on_its_way() {
     node.hear(&holder("alpha", 1), 0, report(None));
     let key = node.key;
     assert_eq!(node.tick(1).lease_moves.len(), 1);
-    assert!(node.health.mark_in_flight(key));
-    assert!(!node.health.mark_in_flight(key), "one at a time");
+    assert!(node.checker.mark_in_flight(key));
+    assert!(!node.checker.mark_in_flight(key), "one at a time");
     assert_eq!(node.tick(2).lease_moves.len(), 0);
-    node.health.answered(key, node.world.at(3));
+    node.checker.answered(key, node.world.at(3));
     assert_eq!(node.tick(3).lease_moves.len(), 1);
-    assert_eq!(node.health.attention.take(node.world.at(3), 10), [key]);
+    assert_eq!(node.checker.attention.take(node.world.at(3), 10), [key]);
 }
 
 #[test]
@@ -156,9 +156,9 @@ fn a_new_key_without_a_signer_raises_its_alarm_only_if_it_is_forgotten() {
     node.apply(0, add);
 
     assert!(node.tick(0).stuck_keys[0].is_expected);
-    node.health.attention.take(node.world.at(1), 10);
+    node.checker.attention.take(node.world.at(1), 10);
     assert!(node.tick(899_999).stuck_keys[0].is_expected);
-    assert_eq!(node.health.attention.take(node.world.at(900_000), 10), [node.key]);
+    assert_eq!(node.checker.attention.take(node.world.at(900_000), 10), [node.key]);
     assert!(!node.tick(900_000).stuck_keys[0].is_expected);
 }
 
@@ -345,7 +345,7 @@ fn what_was_not_signed_while_automation_was_paused_counts_from_its_end_on() {
 fn what_was_not_signed_while_the_guard_had_no_majority_is_held_against_nobody() {
     let (mut node, ..) = signing();
     for at_ms in (100..5_000).step_by(100) {
-        node.health.cluster_failure.at = Some(node.world.at(at_ms));
+        node.checker.cluster_failure.at = Some(node.world.at(at_ms));
         assert_eq!(pass(&mut node, (at_ms, at_ms + 100), 10, 9), []);
     }
     assert_eq!(pass(&mut node, (5_000, 9_000), 10, 9), []);

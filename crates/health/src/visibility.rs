@@ -25,7 +25,7 @@ const FAILOVER_SHOWN: Duration = Duration::from_mins(15);
 const WORD_MAX: usize = 100;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Sight {
+pub struct KeyVisibility {
     /// No witness shows the present chain.
     is_blind: bool,
     /// The key has missed blocks, and no witness shows how many the chain counts.
@@ -40,7 +40,7 @@ pub struct Sight {
     lease_age: Option<Duration>,
 }
 
-impl Sight {
+impl KeyVisibility {
     pub(crate) fn is_blind_to(self, kind: Kind) -> bool {
         self.is_blind && kind.source() == Source::Chain || self.lacks_downtime && kind == Kind::JailNear
     }
@@ -56,7 +56,7 @@ impl Sight {
 
 /// What earlier looks have shown about the lease and the chain of a key.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Course {
+pub(crate) struct KeyTimeline {
     /// The validator was in the set since an operator last stopped the key.
     pub(crate) was_in_set: bool,
     unwatched_since: Option<Instant>,
@@ -66,7 +66,7 @@ pub(crate) struct Course {
     attested: Range<u64>,
 }
 
-impl Course {
+impl KeyTimeline {
     pub(crate) fn observe(&mut self, facts: &KeyFacts<'_>, now: Instant) {
         let mut is_watched = false;
         if let Some(chain) = facts.chain {
@@ -116,30 +116,35 @@ impl Course {
         })
     }
 
-    pub(crate) fn sight(&self, facts: &KeyFacts<'_>, now: Instant) -> Sight {
+    pub(crate) fn visibility(&self, facts: &KeyFacts<'_>, now: Instant) -> KeyVisibility {
         let age = |since| now.saturating_duration_since(since);
         let ttl = Duration::from_millis(facts.record.policy.lease_ttl_ms.unwrap_or(0).into());
-        let mut sight = Sight {
+        let mut visibility = KeyVisibility {
             lease_wait: identity::wait(ttl),
             lease_age: self.granted_at.map(age).filter(|age| *age < FAILOVER_SHOWN),
-            ..Sight::default()
+            ..KeyVisibility::default()
         };
         if self.unwatched_since.map(age) >= Some(UNWATCHED_AFTER) {
-            return sight;
+            return visibility;
         }
 
-        let Some(chain) = facts.chain else { return Sight { is_blind: true, ..sight } };
+        let Some(chain) = facts.chain else { return KeyVisibility { is_blind: true, ..visibility } };
         let has_missed = chain.count(Outcome::Signed) < chain.blocks.len();
-        sight.is_blind = chain.standing.is_none();
-        sight.lacks_downtime =
+        visibility.is_blind = chain.standing.is_none();
+        visibility.lacks_downtime =
             has_missed && chain.standing == Some(Standing::InSet) && chain.downtime.is_none();
-        sight.is_recovering = chain.recently_missed() > MISSED_MAX || self.missed_epochs(facts).is_some();
-        sight
+        visibility.is_recovering =
+            chain.recently_missed() > MISSED_MAX || self.missed_epochs(facts).is_some();
+        visibility
     }
 }
 
 /// For a message: the chain, the hosts, what still works, and what Interlock has done.
-pub(crate) fn describe(facts: &KeyFacts<'_>, sight: Sight, hosts: &BTreeMap<Subject, String>) -> String {
+pub(crate) fn describe(
+    facts: &KeyFacts<'_>,
+    visibility: KeyVisibility,
+    hosts: &BTreeMap<Subject, String>,
+) -> String {
     let place = |signer: &SignerFacts<'_>| match hosts.get(&Subject::Signer(signer.name.clone())) {
         Some(host) => format!("{} at {host}", signer.name),
         None => signer.name.to_string(),
@@ -149,12 +154,12 @@ pub(crate) fn describe(facts: &KeyFacts<'_>, sight: Sight, hosts: &BTreeMap<Subj
             let words = reason.as_str().split(' ').map(|word| if word.len() > WORD_MAX { "…" } else { word });
             format!("is frozen ({})", words.collect::<Vec<_>>().join(" "))
         }
-        _ if sight.is_stopped => "does not sign".to_owned(),
+        _ if visibility.is_stopped => "does not sign".to_owned(),
         _ => "can sign".to_owned(),
     };
     let mut parts = vec![format!("{} on chain {} {state}", facts.record.name, facts.record.chain.name())];
 
-    match (&facts.holder, sight.lease_age) {
+    match (&facts.holder, visibility.lease_age) {
         (Some(holder), Some(age)) => {
             parts.push(format!("{} got the lease {} ago", place(holder), rough_time(age.as_secs())));
         }
