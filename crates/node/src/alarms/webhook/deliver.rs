@@ -2,7 +2,7 @@
 //! While no post waits, it checks that the receiver would get one.
 
 use super::link::Link;
-use super::message::Post;
+use super::message::{Post, Ticket};
 use super::queue::{Queue, QueuedPost};
 use crate::common::metrics::WebhookMetrics;
 use std::sync::Arc;
@@ -61,8 +61,8 @@ struct Delivery {
     failed: u32,
     /// Its part of the late alarms in the metrics.
     late: usize,
-    /// See [`Post::ticket`].
-    ticket: Option<Arc<()>>,
+    /// Kept while the queue has a post.
+    ticket: Option<Ticket>,
     /// The cluster and the node of the newest post.
     sender: (String, u64),
 }
@@ -74,7 +74,7 @@ impl Delivery {
     }
 
     fn add(&mut self, post: &Post) {
-        self.ticket = Some(Arc::clone(&post.ticket));
+        self.ticket = Some(post.ticket.clone());
         self.sender = (post.cluster.clone(), post.node);
         for post in self.link.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {

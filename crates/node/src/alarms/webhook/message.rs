@@ -28,9 +28,26 @@ pub(super) struct Post {
     /// True if no message is waiting any more after some were left out. Some receivers keep an alert open until then.
     #[serde(skip)]
     pub(super) caught_up: bool,
-    /// Kept until the post is delivered or given up. So its sender can tell when none waits any more.
     #[serde(skip)]
-    pub(super) ticket: Arc<()>,
+    pub(super) ticket: Ticket,
+}
+
+/// The posts of one poster that are neither delivered nor given up.
+#[derive(Debug, Default)]
+pub(super) struct PostsInFlight(Arc<()>);
+
+/// A post is in flight while any copy of its ticket exists.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Ticket(Arc<()>);
+
+impl PostsInFlight {
+    pub(super) fn add(&self) -> Ticket {
+        Ticket(Arc::clone(&self.0))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
 }
 
 impl Post {
@@ -42,7 +59,7 @@ impl Post {
             messages: Vec::new(),
             more: 0,
             caught_up: false,
-            ticket: Arc::default(),
+            ticket: Ticket::default(),
         }
     }
 

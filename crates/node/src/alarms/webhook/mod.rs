@@ -29,7 +29,7 @@ use interlock_health::Severity;
 use interlock_health::incident::{Change, Notice, Notifier, Style};
 use interlock_store::{Applied, AppliedEntry};
 use link::Link;
-use message::{Message, Post};
+use message::{Message, Post, PostsInFlight};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
@@ -78,8 +78,7 @@ struct AlarmPoster {
     /// For the leadership after this number of step-downs.
     notifier: Option<(u64, Notifier)>,
     leaderless: Notifier,
-    /// See [`Post::ticket`].
-    ticket: Arc<()>,
+    posts_in_flight: PostsInFlight,
     halts: Halts,
     /// The audit chain after the last entry that was processed.
     chain: Option<AuditChain>,
@@ -109,7 +108,7 @@ impl AlarmPoster {
             settings: settings.clone(),
             notifier: None,
             leaderless,
-            ticket: Arc::default(),
+            posts_in_flight: PostsInFlight::default(),
             halts: Halts::default(),
             chain: None,
             unsent: UnsentAlarms::default(),
@@ -226,7 +225,7 @@ impl AlarmPoster {
         let (Some((_, notifier)), Some(open)) = (&mut self.notifier, open) else { return Vec::new() };
 
         let news = self.settings.as_audience(|audience| notifier.tick(&open, audience, now));
-        if news.is_empty() && self.unsent.is_empty() && Arc::strong_count(&self.ticket) == 1 {
+        if news.is_empty() && self.unsent.is_empty() && self.posts_in_flight.is_empty() {
             alarms.with_incidents(|incidents| incidents.set_delivered(self.receiver, &open));
         }
         self.messages(news)
@@ -243,7 +242,7 @@ impl AlarmPoster {
 
     fn new_post(&self) -> Post {
         let local = self.cluster.local;
-        Post { ticket: Arc::clone(&self.ticket), ..Post::new(local.cluster.to_string(), local.node_id) }
+        Post { ticket: self.posts_in_flight.add(), ..Post::new(local.cluster.to_string(), local.node_id) }
     }
 
     /// The channel must have room.
