@@ -7,7 +7,8 @@
 //! | incident | the subjects with alarms from one cause, until each was seen healthy for [`QUIET`] | `members` |
 //! | notice | what one receiver gets about an incident or an alarm | `notice`, `notifier` |
 //!
-//! Invariants: a subject belongs to at most one incident. An alarm stays open while its subject cannot be observed. Receivers learn only what the log
+//! Invariants: a subject belongs to at most one incident. An alarm stays open while its subject cannot be observed.
+//! Receivers learn only what the log
 //! has, so that the next leader can end it.
 
 mod alarms;

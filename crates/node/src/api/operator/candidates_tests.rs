@@ -150,7 +150,8 @@ async fn renew(node: &LoneNode, key: KeyId, agent: &Holder, fit: bool, obeys: bo
     unary::renew(node, agent.signer.clone(), &request, Instant::now()).await.unwrap().must_stop
 }
 
-/// Without the region, a lost site pages once more for its agents. Without the version, no operator sees which agent needs an upgrade.
+/// Without the region, a lost site pages once more for its agents. Without the version, no operator sees which agent
+/// needs an upgrade.
 #[tokio::test]
 async fn an_agent_has_the_region_and_the_version_of_its_renewal() {
     let ((node, key), alpha) = (held(Policy::default()).await, holder("alpha", 1));

@@ -164,7 +164,8 @@ impl Leadership {
         self.agents.lock().record(key, voters, lease_end);
     }
 
-    /// How many validators with an identity lease would stop if this node led. Only callers that name the nodes which they miss count.
+    /// How many validators with an identity lease would stop if this node led. Only callers that name the nodes which
+    /// they miss count.
     pub(crate) fn stranded_keys(&self, node_id: u64) -> usize {
         self.agents.lock().stranded_keys(node_id, std::time::Instant::now())
     }

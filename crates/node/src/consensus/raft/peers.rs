@@ -140,7 +140,8 @@ impl Peers {
         {
             return Ok(());
         }
-        // Unlike a refusal of its data, this does not stop the peer. Otherwise one upgraded node would stop an old cluster.
+        // Unlike a refusal of its data, this does not stop the peer. Otherwise one upgraded node would stop an old
+        // cluster.
         if let Some(newest_rules) = self.newest_rules(node_id, presence.run) {
             old_release::check_peer(node_id, newest_rules)?;
         }
