@@ -8,8 +8,7 @@
 //! | notice | what one receiver gets about an incident or an alarm | `notice`, `notifier` |
 //!
 //! Invariants: a subject belongs to at most one incident. An alarm stays open while its subject cannot be observed.
-//! Receivers learn only what the log
-//! has, so that the next leader can end it.
+//! Receivers learn only what the log has, so that the next leader can end it.
 
 mod alarms;
 mod members;

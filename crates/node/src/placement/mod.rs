@@ -7,8 +7,7 @@
 //! | moves | `driver`, `executor`, `drain` | `leader` |
 //!
 //! `blocked` tells why a lease stays. `overrun` freezes a key after a signature without an approval. `detections`,
-//! `counts` and `denials` are facts for
-//! health and metrics.
+//! `counts` and `denials` are facts for health and metrics.
 //!
 //! A key is checked when something changed or a time limit has ended, and otherwise once in a round. So 100,000 keys
 //! cost little.
