@@ -3,7 +3,6 @@
 use crate::base::error::CliError;
 use crate::base::output::{self, OutputFormat};
 use crate::commands::key::change::ChangeView;
-use crate::operator::key_view::automation_text;
 use crate::operator::{OperatorArgs, connect, key_name, read_key_and_pause, reason};
 use clap::{ArgGroup, Args, Subcommand};
 use interlock_proto::v1;
@@ -83,16 +82,4 @@ fn individually_paused(keys: &[v1::Key]) -> Option<String> {
     let more = if paused.len() > KEYS_NAMED { ", …" } else { "" };
     let names = paused[..paused.len().min(KEYS_NAMED)].join(", ");
     (!paused.is_empty()).then(|| format!("for {} single key(s): {names}{more}", paused.len()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn both_pauses_are_told() {
-        assert_eq!(automation_text(None, None), "runs");
-        let both = automation_text(Some("flood"), Some("works"));
-        assert!(both.contains("flood") && both.contains("works"), "{both}");
-    }
 }

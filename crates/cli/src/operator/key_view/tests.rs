@@ -166,3 +166,10 @@ fn each_setting_changes_only_its_own_lines_and_shows_its_value() {
         assert!(values.contains(value), "{after}");
     }
 }
+
+#[test]
+fn both_pauses_are_told() {
+    assert_eq!(automation_text(None, None), "runs");
+    let both = automation_text(Some("flood"), Some("works"));
+    assert!(both.contains("flood") && both.contains("works"), "{both}");
+}
