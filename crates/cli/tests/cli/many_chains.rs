@@ -194,7 +194,11 @@ fn a_signer_in_maintenance_loses_its_leases_and_gets_none() {
     assert!(run("failover k1 --to alpha").stderr.contains("alpha is in maintenance"));
 
     assert_eq!(gamma.end(), 0);
-    guard.wait_for_log("node.log", "no standby is ready");
+    // A new key raises no alarm, so only its plan shows the decision.
+    until("a plan without alpha", || {
+        let plan = guard.json("key show k1")["plan"].to_string();
+        if plan.contains("no standby is ready") { Ok(()) } else { Err(plan) }
+    });
     assert_eq!(guard.json("key show k1")["holder"], Value::Null);
     guard.json("failover --allow alpha --reason test");
     [1, 2].into_iter().for_each(|number| wait_for_holder(&guard, number, Some("alpha")));
