@@ -19,6 +19,9 @@ use tokio::task::JoinHandle;
 
 use crate::world::{SIGNERS, World};
 
+/// As long as the commit timeout of CometBFT. A vote that comes later is missed.
+const PRECOMMIT_WAIT_MS: u64 = 1_000;
+
 /// The observations of the validator nodes.
 #[derive(Debug, Default)]
 struct Seen {
@@ -42,7 +45,10 @@ struct Upgrade {
 impl Upgrade {
     /// Starts everything with this program, and waits until heights pass.
     fn begun(program: &Path) -> Self {
-        let mut world = World::created_by(program, SIGNERS.len());
+        // On a busy machine, the chain passes a holder that is well. That must not move the lease.
+        let mut world = World::configured(program, SIGNERS.len(), &SIGNERS, "stalled_ms = 0", |chain| {
+            chain.precommit_wait_ms = PRECOMMIT_WAIT_MS;
+        });
         world.cluster.start_all().unwrap();
         world.begin();
         world.sign_on(3);
@@ -68,12 +74,14 @@ impl Upgrade {
     }
 
     fn node(&mut self, id: u64, program: &Path) {
+        eprintln!("node {id} gets {}", program.display());
         self.world.cluster.upgrade_node(id, program).unwrap();
         self.settle();
     }
 
     /// Transfers the leadership, with a command of either program.
     fn lead(&mut self, id: u64) {
+        eprintln!("node {id} gets the leadership");
         self.world.cluster.operate(&["cluster", "transfer-leader", "--to", &id.to_string()]).unwrap();
         assert_eq!(self.world.cluster.wait_for_leader(None).unwrap(), id);
         self.settle();
@@ -83,6 +91,7 @@ impl Upgrade {
     fn standby(&mut self, program: &Path) {
         let holder = self.world.lease().0;
         let standby = SIGNERS.into_iter().find(|name| *name != holder).unwrap();
+        eprintln!("signer {standby} gets {}, and then the lease", program.display());
         self.world.cluster.upgrade_signer(standby, program).unwrap();
         self.world.wait_until_healthy(standby);
         self.settle();
@@ -152,7 +161,10 @@ async fn watch(mut events: broadcast::Receiver<Event>) -> Seen {
     loop {
         match events.recv().await {
             Ok(Event::HeightSigned { .. }) => seen.signed += 1,
-            Ok(Event::HeightMissed { .. }) => seen.missed += 1,
+            Ok(Event::HeightMissed { height }) => {
+                eprintln!("height {height} is missed");
+                seen.missed += 1;
+            }
             Ok(Event::Refused { description, .. }) => {
                 let reason = description.split(':').next().unwrap_or_default().to_owned();
                 *seen.refusals.entry(reason).or_default() += 1;

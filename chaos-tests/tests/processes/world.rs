@@ -66,15 +66,10 @@ impl World {
 
     /// Writes the files and starts the validator nodes, but neither guard nodes nor signers.
     pub(crate) fn created(validator_nodes: usize) -> Self {
-        Self::created_by(interlock(), validator_nodes)
+        Self::created_with(interlock(), validator_nodes, &SIGNERS)
     }
 
-    /// Like [`Self::created`], with another program.
-    pub(crate) fn created_by(program: &Path, validator_nodes: usize) -> Self {
-        Self::created_with(program, validator_nodes, &SIGNERS)
-    }
-
-    /// Like [`Self::created_by`], with other signers.
+    /// Like [`Self::created`], with another program and other signers.
     pub(crate) fn created_with(program: &Path, validator_nodes: usize, names: &[&str]) -> Self {
         // On a busy machine, the chain passes a holder that is well. That must not move the lease.
         Self::configured(program, validator_nodes, names, "stalled_ms = 0", |_| {})
