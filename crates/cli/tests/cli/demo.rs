@@ -66,6 +66,7 @@ fn dev_permits_refuses_fails_over_serves_its_help_and_leaves_nothing() {
     );
     let view: serde_json::Value =
         until("the addresses", || serde_json::from_slice(&std::fs::read(scratch.path("out")).unwrap()).ok());
+    crate::json_page::PAGE.compare("dev", &view).unwrap();
     let address = |url: &serde_json::Value| url.as_str().unwrap().split('/').nth(2).unwrap().parse().unwrap();
     let answers = |signer: usize, position: u64, bytes: &str, result: &str| {
         let body = serde_json::json!({ "program": "p", "position": [position], "bytes": bytes }).to_string();

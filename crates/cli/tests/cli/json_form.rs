@@ -1,6 +1,7 @@
-//! Checks the form that `docs/json.md` promises for all answers and errors: the same thing always has the same name and
-//! form. This runs for every command that a test runs with `--output json`.
+//! Checks what `docs/json.md` promises for all answers and errors: their fields, and the same name and form for the
+//! same thing. This runs for every command that a test runs with `--output json`.
 
+use crate::json_page::PAGE;
 use crate::support::Ended;
 use serde_json::{Map, Value};
 
@@ -33,6 +34,7 @@ pub(crate) fn check(line: &str, ended: &Ended) {
     for answer in ended.stdout.lines() {
         let answer: Value =
             serde_json::from_str(answer).unwrap_or_else(|error| panic!("{line}: {error}: {answer}"));
+        PAGE.compare(line, &answer).unwrap_or_else(|error| panic!("{line}: docs/json.md: {error}: {answer}"));
         // A chaos report has the form of the files in its directory.
         if !line.starts_with("chaos ") {
             walk(line, &answer);
@@ -76,20 +78,5 @@ fn check_object(line: &str, fields: &Map<String, Value>) {
     for (name, is_right) in COMMON {
         let is_wrong = fields.get(name).is_some_and(|value| !value.is_null() && !is_right(value));
         assert!(!is_wrong, "{line}: {name} has another form: {fields:?}");
-    }
-    // If an answer has a field for older scripts, it must also have the common field.
-    let names_key = |value: &Value| value.is_null() || value.is_string();
-    for (older, common, is_older_form) in [
-        ("key", "key_name", names_key as Judge),
-        ("holder", "holder_signer", |_| true),
-        ("position", "at", Value::is_string),
-    ] {
-        let has_older = fields.get(older).is_some_and(is_older_form);
-        // In an answer about a certificate, `key` is the path of a file.
-        let is_other_thing = fields.contains_key("certificate");
-        assert!(
-            !has_older || is_other_thing || fields.contains_key(common),
-            "{line}: {older} without {common}"
-        );
     }
 }

@@ -28,6 +28,7 @@ mod guard;
 mod help;
 mod json;
 mod json_form;
+mod json_page;
 mod key_verbs;
 mod keys;
 mod lifted;

@@ -109,7 +109,7 @@ fn what_a_start_refuses_is_refused_before() {
     golden("config-check-errors.txt", &transcript);
 }
 
-const PLAN: &str = "block_time_ms = 1000\nfsync_ms = 2\nsigners = [\"fra\", \"ams\"]\n\n[rtt_ms]\n\"fra ams\" = 8\n\
+pub(crate) const PLAN: &str = "block_time_ms = 1000\nfsync_ms = 2\nsigners = [\"fra\", \"ams\"]\n\n[rtt_ms]\n\"fra ams\" = 8\n\
     \"fra par\" = 10\n\"ams par\" = 12\n\"fra nyc\" = 90\n\"ams nyc\" = 80\n\"par nyc\" = 85\n";
 
 #[test]

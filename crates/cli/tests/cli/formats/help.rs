@@ -5,7 +5,7 @@
 
 use super::Step;
 use crate::support::Scratch;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Options whose choices are not formats.
@@ -66,22 +66,31 @@ impl fmt::Display for Output {
     }
 }
 
-/// The outputs of a command, and of all commands below it.
-pub(super) fn outputs(scratch: &Scratch, command: &str) -> BTreeSet<Output> {
+/// The help of each command below this one.
+pub(super) fn commands(scratch: &Scratch, command: &str) -> BTreeMap<String, String> {
     let help = scratch.run(&format!("{command} -h")).stdout;
-    if let Some((_, list)) = help.split_once("Commands:\n") {
-        let lines = list.lines().take_while(|line| !line.is_empty());
-        let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
-        let names = names.filter(|name| !["", "help"].contains(name));
-        return names.flat_map(|name| outputs(scratch, &join(command, name))).collect();
-    }
+    let Some((_, list)) = help.split_once("Commands:\n") else {
+        return BTreeMap::from([(command.to_owned(), help)]);
+    };
 
-    let mut found = of_options(command, &help);
-    if !help.contains("--output <") && found.is_empty() {
-        found.insert(Output::Stdout { command: command.to_owned(), arguments: String::new() });
+    let lines = list.lines().take_while(|line| !line.is_empty());
+    let names = lines.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let names = names.filter(|name| !["", "help"].contains(name));
+    names.flat_map(|name| commands(scratch, &join(command, name))).collect()
+}
+
+/// The outputs of all commands.
+pub(super) fn outputs(scratch: &Scratch) -> BTreeSet<Output> {
+    let mut all = BTreeSet::new();
+    for (command, help) in commands(scratch, "") {
+        let found = of_options(&command, &help);
+        if !help.contains("--output <") && found.is_empty() {
+            all.insert(Output::Stdout { command, arguments: String::new() });
+        }
+        all.extend(found);
     }
-    found.retain(|output| !EXEMPT.contains(&output.to_string().as_str()));
-    found
+    all.retain(|output| !EXEMPT.contains(&output.to_string().as_str()));
+    all
 }
 
 fn of_options(command: &str, help: &str) -> BTreeSet<Output> {

@@ -3,6 +3,7 @@
 //! The lines of `commands.txt` and the running services write into one directory. `read.py` reads each file in it, and
 //! fails if it has no reader for one. The help of the program says which lines `commands.txt` needs.
 
+mod answers;
 mod help;
 mod services;
 
@@ -27,7 +28,7 @@ const PACKAGES: [&str; 6] = [
     "tree-sitter-powershell==0.26.4",
 ];
 
-/// A line of `commands.txt`.
+/// A line of `commands.txt` or `answers.txt`.
 struct Step {
     command: String,
     /// The file that gets stdout.
@@ -36,8 +37,8 @@ struct Step {
 }
 
 impl Step {
-    fn all() -> Vec<Self> {
-        let text = std::fs::read_to_string(source("commands.txt")).unwrap();
+    fn all(file: &str) -> Vec<Self> {
+        let text = std::fs::read_to_string(source(file)).unwrap();
         text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(Self::parse).collect()
     }
 
@@ -46,19 +47,21 @@ impl Step {
         Self { command: parts.next().unwrap(), file: parts.next(), may_fail: line.starts_with("? ") }
     }
 
-    fn run(&self, scratch: &Scratch) {
+    /// Returns stdout.
+    fn run(&self, scratch: &Scratch) -> String {
         let line = self.command.replace("{text}", TEXT).replace("{now}", &now());
         let ended = scratch.run_with(&line, |command| {
             command.env("INTERLOCK_CONFIG", "operator.toml");
         });
         assert!(ended.code == 0 || self.may_fail, "{line}: {ended:?}");
 
-        let Some(file) = &self.file else { return };
+        let Some(file) = &self.file else { return ended.stdout };
         assert!(!ended.stdout.is_empty(), "{line}: {ended:?}");
         scratch.write(file, &ended.stdout);
         if ended.code != 0 && line.contains("--output json") {
             scratch.write(&format!("{file}.error.json"), ended.stderr.lines().last().unwrap());
         }
+        ended.stdout
     }
 }
 
@@ -77,8 +80,8 @@ fn python() -> Option<PathBuf> {
 
 #[test]
 fn each_output_in_the_help_goes_to_a_reader() {
-    let steps = Step::all();
-    let mut outputs = help::outputs(&Scratch::new(), "");
+    let steps = Step::all("commands.txt");
+    let mut outputs = help::outputs(&Scratch::new());
     for known in ["audit report --format csv", "key export --form tmkms", "completions zsh", "man --dir"] {
         assert!(
             outputs.iter().any(|output| output.to_string() == known),
@@ -104,7 +107,7 @@ fn readers_of_other_projects_accept_each_output() {
     services.save_pages();
     services.save_webhooks();
     scratch.write("machines", "node-1 127.0.0.1\n");
-    for step in Step::all() {
+    for step in Step::all("commands.txt") {
         step.run(scratch);
     }
     // `apply --add` writes into the working directory.
