@@ -14,7 +14,7 @@
 {{- $id := int $node.id }}
 {{- $name := printf "%s-guard-%d" $root.Release.Name $id }}
 {{- $about := dict "root" $root "component" "guard" }}
-{{- $format := printf "kubectl exec -n %s %s-0 -c format -- interlock node format%s" $root.Release.Namespace $name (ternary " --join" " --newest-rules" (default false $node.joins)) }}
+{{- $format := printf "kubectl exec -n %s %s-0 -c format -- interlock node format%s" $root.Release.Namespace $name (ternary " --join" "" (default false $node.joins)) }}
 ---
 {{ include "interlock.process" (dict
   "root" $root "component" "guard" "name" $name "service" $name "process" "node" "identity" (printf "node-%d" $id)
