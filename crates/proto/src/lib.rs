@@ -55,7 +55,7 @@ pub use interlock_core::text::word;
 pub use outcome::{NotCommitted, exhausted, not_committed, not_committed_of};
 pub use positions::{any_position_from_wire, any_position_to_wire, intent_from_wire, intent_to_wire};
 pub use refusal::MembersRefusal;
-pub use reports::{history_to_wire, report_commands, report_to_wire, reports_from_wire};
+pub use reports::{history_to_wire, report_commands, report_to_wire};
 pub use request_id::{RequestId, RequestIdError};
 pub use windows::{reserved_from_wire, reserved_to_wire, watermark_from_wire, watermark_to_wire};
 pub use witness::{

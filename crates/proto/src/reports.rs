@@ -49,15 +49,6 @@ pub fn report_commands(
     Ok(reports.into_iter().map(command).collect())
 }
 
-/// Use [`report_commands`].
-pub fn reports_from_wire(
-    signer: &SignerId,
-    request: &v1::ReportRequest,
-    _rules: u32,
-) -> Result<Vec<Command>, ConversionError> {
-    report_commands(signer, request)
-}
-
 fn report_from_wire(wire: &v1::KeyReport) -> Result<(KeyId, Option<Claim>, Vec<ClusterId>), ConversionError> {
     let mut claim = wire.claim.as_ref().map(|claim| claim_from_wire(Some(claim))).transpose()?;
     let pending = wire.pending_payload.as_deref().map(|payload| bytes("pending_payload", payload));

@@ -8,7 +8,7 @@ use crate::loopback::block_on;
 use crate::targets::{Outcome, Target};
 use interlock_client::fake_guard::FakeGuard;
 use interlock_core::command::AddKey;
-use interlock_core::{Action, ChainIdentity, Claim, Command, KeyId, Policy, PublicKey};
+use interlock_core::{ChainIdentity, Claim, KeyId, Policy, PublicKey};
 use interlock_disk::SimDisk;
 use interlock_messages::tezos::{PublicKey as BakerKey, format_chain_id};
 use interlock_proto::Role;

@@ -345,8 +345,7 @@ impl Guard for Service {
         request: Request<v1::ReportRequest>,
     ) -> Result<Response<v1::ReportResponse>, Status> {
         let signer = calling_signer(&request)?;
-        let rules = self.shared.inner().state.rule_version();
-        let commands = interlock_proto::reports_from_wire(&signer, request.get_ref(), rules);
+        let commands = interlock_proto::report_commands(&signer, request.get_ref());
         let commands = commands.map_err(admission::malformed)?;
         self.check_leader()?;
         let cluster_id = self.shared.inner().state.cluster().0.to_vec();
