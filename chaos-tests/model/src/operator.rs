@@ -8,6 +8,7 @@ use crate::memo::Page;
 use crate::plant::Plant;
 use crate::setting::{cluster_id, reason};
 use crate::world::{Ask, Request, World};
+use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::{KeyRecord, KeyState};
 use std::sync::Arc;
 
@@ -129,6 +130,11 @@ pub(crate) fn restore(model: &GuardModel, world: &mut World) -> Option<Event> {
     world.cluster += 1;
     let known = (0_u8..).zip(&model.tables.key_ids).filter(|(_, id)| backup.key(**id).is_some());
     world.ghost.added = known.fold(0, |bits, (key, _)| bits | 1 << key);
-    world.book = Page::new(backup.restored_as(cluster_id(world.cluster), &reason()));
+
+    // These worlds have no reports. The operator's word covers each key of the backup, and `lift` decides when it is true.
+    let word = Statement { claim: model.setting.chain.nothing(), scope: Scope::Key, is_confirmed: true };
+    let statements = backup.keys().map(|(key, _)| (key, word.clone())).collect();
+    let sources = Sources { statements, ..Sources::default() };
+    world.book = Page::new(backup.restored(cluster_id(world.cluster), &reason(), sources));
     Some(Event::Restored { backup })
 }

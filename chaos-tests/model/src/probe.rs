@@ -13,7 +13,6 @@ use crate::setting::{cluster_id, holder, reason};
 use crate::memo::Page;
 use crate::world::{Who, World};
 use interlock_core::cometbft::Step;
-use interlock_core::key::OldHistory;
 use interlock_core::{Action, Approval, Approved, Command, Epoch, Intent, KeyRecord, KeyState, Verdict};
 use std::sync::Arc;
 
@@ -52,7 +51,7 @@ impl Probe<'_> {
     fn activate(&mut self) -> Option<()> {
         let version = self.record()?.version;
         self.apply(Action::Unfreeze { expected_version: version, reason: reason() });
-        if self.record()?.old_history.is_some_and(OldHistory::is_missing) {
+        if self.record()?.old_history.is_some() && self.record()?.state != KeyState::Active {
             let (expected_version, height) = (self.record()?.version, self.record()?.reach_height() + 1);
             let claim = self.model.setting.chain.floor(height);
             self.apply(Action::Import { expected_version, claim, jump_confirmed: true, reason: reason() });
@@ -63,7 +62,7 @@ impl Probe<'_> {
             expected_version,
             attestation,
             never_in_old_cluster: false,
-            lost_signers: Vec::new(),
+            lost_signers: self.record()?.signers.to_vec(),
         };
         self.apply(lift);
         (self.record()?.state == KeyState::Active).then_some(())

@@ -281,7 +281,7 @@ pub(crate) fn command(setting: &Setting, tables: &Tables, request: &Request) -> 
             expected_version: *version,
             attestation: reason(),
             never_in_old_cluster: false,
-            lost_signers: Vec::new(),
+            lost_signers: add_key(setting, request.key).signers,
         },
         Ask::Add => Action::AddKey(add_key(setting, request.key)),
     };

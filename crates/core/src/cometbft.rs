@@ -4,12 +4,12 @@
 //! without their timestamp, and repeats a vote with the recorded timestamp. We deviate deliberately: a proposal repeats
 //! only if every byte is equal, because a node copies back only the signature. The floor and R12 are our additions.
 
-use crate::book::RULES_WITH_VOTE_POSITIONS;
 use crate::denial::{Denial, Floor};
 use crate::ids::{Digest, Epoch};
 use crate::intent::{Judgement, Position as AnyPosition};
 use crate::invariant::Invariant;
 use crate::key::Policy;
+use crate::rule_version::OldRules;
 use crate::text::NodeName;
 use core::fmt;
 use minicbor::{Decode, Encode};
@@ -347,7 +347,7 @@ impl CometbftRecord {
 
     /// Takes the maximum of each part. If the claim reaches the newest approval and has a different or unknown payload,
     /// nothing can repeat there: the key may have signed something else.
-    pub(crate) fn raise(&mut self, claim: &CometbftClaim, rules: u32) {
+    pub(crate) fn raise(&mut self, claim: &CometbftClaim, old: OldRules) {
         let newest = self.last.map(|last| last.position);
         self.floor_height = self.floor_height.max(claim.floor_height);
         if let Some(last) = &mut self.last
@@ -361,7 +361,7 @@ impl CometbftRecord {
             Some(last) if message.position == last.position => last.join(message.last()),
             _ => self.last = Some(message.last()),
         }
-        self.raise_votes(message, newest.filter(|_| rules >= RULES_WITH_VOTE_POSITIONS));
+        self.raise_votes(message, newest.filter(|_| !old.compares_only_heights));
     }
 
     /// Records a claimed vote that is newer than ours, like an approved one. A precommit also sets the lock. At equal

@@ -2,13 +2,6 @@
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
 use crate::announcement::{Announcement, Step};
-use crate::book::{
-    RULES_OLDEST, RULES_WITH_ANNOUNCEMENTS, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS,
-    RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_OUTAGES, RULES_WITH_PRIMARY,
-    RULES_WITH_REMOVAL, RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS,
-    RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
-};
-use crate::generic::GenericClaim;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
 use crate::key::{ChainIdentity, Policy, PublicKey};
@@ -341,31 +334,6 @@ impl Action {
             | Self::Witness { .. } => None,
         }
     }
-
-    /// The oldest rule version that knows every field of this command. Under an older version, the command is refused
-    /// (R41), and an older release may be unable to read it.
-    pub fn rules_needed(&self) -> u32 {
-        match self {
-            Self::SetAutomation { .. } | Self::Handover { grounds: Some(_), .. } => RULES_WITH_GROUNDS,
-            Self::Remove { .. } => RULES_WITH_REMOVAL,
-            Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
-            Self::SetPrimary { .. } => RULES_WITH_PRIMARY,
-            Self::Announce { .. } => RULES_WITH_ANNOUNCEMENTS,
-            Self::ExplainHeight { .. } => RULES_WITH_OUTAGES,
-            Self::AddKey(add) => add.rules_needed(),
-            Self::Report { clusters, .. } if !clusters.is_empty() => RULES_WITH_KEPT_REPORTS,
-            Self::Report { claim: Some(Claim::Generic(GenericClaim { pending: Some(_), .. })), .. }
-            | Self::CheckHistory => RULES_WITH_KEPT_REPORTS,
-            Self::Report { .. } => RULES_WITH_REPORTS,
-            Self::DiscardJump { .. } => RULES_WITH_STORED_LIFTS,
-            Self::SetShare { .. } => RULES_WITH_SPLITS,
-            Self::Witness { .. } => RULES_WITH_WITNESS,
-            Self::LiftQuarantine { lost_signers, .. } if !lost_signers.is_empty() => RULES_WITH_REPORTS,
-            Self::LiftQuarantine { never_in_old_cluster: true, .. } => RULES_WITH_OLD_CLUSTER,
-            Self::SetPolicy { policy, .. } => policy.rules_needed(),
-            _ => RULES_OLDEST,
-        }
-    }
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
@@ -409,18 +377,6 @@ pub enum OldCluster {
 }
 
 impl AddKey {
-    /// The oldest rule version that knows every field of this.
-    pub(crate) fn rules_needed(&self) -> u32 {
-        let of_removal = self.removed_version.map_or(RULES_OLDEST, |_| RULES_WITH_SEEN_REMOVALS);
-        let of_old_cluster = match self.old_cluster {
-            None => RULES_OLDEST,
-            Some(OldCluster::Never | OldCluster::Covered) => RULES_WITH_OLD_CLUSTER,
-            Some(OldCluster::NeverNamed) => RULES_WITH_REPORTS,
-        };
-        let of_run = self.chain.testnet_run().map_or(RULES_OLDEST, |_| RULES_WITH_TESTNET_RUNS);
-        self.policy.rules_needed().max(of_removal).max(of_old_cluster).max(of_run)
-    }
-
     pub fn into_command(self, cluster: ClusterId) -> Command {
         let key = KeyId::of(&self.chain, &self.public_key);
         Command { cluster, key, action: Action::AddKey(self) }

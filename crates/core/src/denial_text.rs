@@ -152,8 +152,8 @@ texts! {
         "a {protocol} key cannot have an identity lease of {lease_ttl_ms} ms and {window_heights} window heights: identity leases are for generic \
             keys without windows, with {LEASE_TTL_MS_MIN} to {LEASE_TTL_MS_MAX} ms";
     Self::UnsoundShared { lease_ttl_ms, window_heights, protocol } =>
-        "a {protocol} key with {} and {window_heights} window heights cannot be shared: only Ethereum and generic keys can, and Tezos keys from \
-            rule version 7 on, without an identity lease and without windows", IdentityLease(lease_ttl_ms);
+        "a {protocol} key with {} and {window_heights} window heights cannot be shared: only Ethereum, Tezos and generic keys can, \
+            without an identity lease and without windows", IdentityLease(lease_ttl_ms);
     Self::IdentityHeld { holder, epoch } =>
         "{holder} holds the lease (lease epoch {epoch}) and may run its validator: you cannot remove it or change lease_ttl_ms until it releases \
             the lease or the lease moves";

@@ -6,6 +6,7 @@ use crate::denial::Denial;
 use crate::ids::{ClusterId, Holder, KeyId, LogPosition};
 use crate::intent::{Intent, Judgement};
 use crate::key::KeyRecord;
+use crate::rule_version::OldRules;
 use crate::signing::LeaseContext;
 use crate::verdict::Approval;
 
@@ -19,21 +20,15 @@ pub struct Foreseen {
 }
 
 impl KeyRecord {
-    /// The answer that `holder` would get now, under the rule version in force. The request uses the current lease
-    /// epoch, or no lease if the key is shared.
-    pub fn foresee(
-        &self,
-        (cluster, rules): (ClusterId, u32),
-        key: KeyId,
-        holder: &Holder,
-        intent: &Intent,
-    ) -> Foreseen {
+    /// The answer that `holder` would get now. The request uses the current lease epoch, or no lease if the key is
+    /// shared.
+    pub fn foresee(&self, cluster: ClusterId, key: KeyId, holder: &Holder, intent: &Intent) -> Foreseen {
         let at = LogPosition { log_index: 0, item: 0 };
-        let asked = LeaseContext { cluster, key, epoch: self.epoch_to_ask(), at, rules };
+        let asked = LeaseContext { cluster, key, epoch: self.epoch_to_ask(), at, old: OldRules::none() };
         let approved = book::approve(&mut self.clone(), asked, holder, intent);
         let now = approved.map(|approved| approved.approval);
         let policy = self.policy_from(self.watermark.height());
-        let by_record = match self.watermark.judge(intent, self.epoch, policy, rules) {
+        let by_record = match self.watermark.judge(intent, self.epoch, policy, OldRules::none()) {
             Ok(Judgement::Advance) => Ok(Approval::Fresh),
             Ok(Judgement::Repeat(_)) => Ok(Approval::Repeat),
             Err(denial) => Err(denial),
@@ -51,7 +46,6 @@ mod tests {
     use crate::rule::Rule;
 
     const CLUSTER: ClusterId = ClusterId([1; 16]);
-    const RULES: u32 = book::RULES_NEWEST;
 
     fn rule(foreseen: &Result<Approval, Denial>) -> Rule {
         match foreseen {
@@ -62,7 +56,7 @@ mod tests {
     }
 
     fn foreseen(record: &KeyRecord, who: u8, intent: &Intent) -> (Rule, Rule) {
-        let foreseen = record.foresee((CLUSTER, RULES), record.id(), &holder(who), intent);
+        let foreseen = record.foresee(CLUSTER, record.id(), &holder(who), intent);
         (rule(&foreseen.now), rule(&foreseen.by_record))
     }
 
@@ -98,10 +92,10 @@ mod tests {
                 key: record.id(),
                 epoch: Epoch(3),
                 at: LogPosition { log_index: 9, item: 0 },
-                rules: RULES,
+                old: OldRules::none(),
             };
             let decided = book::approve(&mut record.clone(), asked, &holder(who), &intent);
-            let foreseen = record.foresee((CLUSTER, RULES), record.id(), &holder(who), &intent).now;
+            let foreseen = record.foresee(CLUSTER, record.id(), &holder(who), &intent).now;
             assert_eq!(foreseen, decided.map(|approved| approved.approval), "{height} {block} {who}");
         }
     }

@@ -4,7 +4,6 @@
 //! only selects the protocol. *Height* means the first number of a position in every protocol: a CometBFT height, an
 //! Ethereum slot, a Tezos level, the first number of a generic position.
 
-use crate::book::{RULES_WITH_BAKERS, RULES_WITH_EPOCH_JUMPS};
 use crate::cometbft::{self, CometbftClaim, CometbftIntent, CometbftRecord, Timestamp};
 use crate::denial::Denial;
 use crate::ethereum::{self, EthereumClaim, EthereumIntent, EthereumRecord};
@@ -12,6 +11,7 @@ use crate::generic::{GenericClaim, GenericIntent, GenericRecord};
 use crate::ids::{Digest, Epoch};
 use crate::invariant::Invariant;
 use crate::key::{ChainIdentity, Policy, Protocol};
+use crate::rule_version::OldRules;
 use crate::tezos::{self, TezosClaim, TezosIntent, TezosRecord};
 use core::fmt;
 use minicbor::{Decode, Encode};
@@ -279,7 +279,7 @@ impl Watermark {
         intent: &Intent,
         epoch: Epoch,
         policy: Policy,
-        rules: u32,
+        old: OldRules,
     ) -> Result<Judgement, Denial> {
         let judgement = match (self, intent) {
             (Self::Cometbft(record), Intent::Cometbft(intent)) => record.judge(intent, epoch, policy)?,
@@ -290,9 +290,9 @@ impl Watermark {
         };
         if judgement == Judgement::Advance {
             // A new baker key starts on a running chain, and there is no level to compare its first message with.
-            let is_first = rules >= RULES_WITH_BAKERS && *self == Self::Tezos(TezosRecord::default());
+            let is_first = !old.lacks_bakers && *self == Self::Tezos(TezosRecord::default());
             if !is_first {
-                self.judge_jump(intent.position(), policy, rules)?;
+                self.judge_jump(intent.position(), policy, old)?;
             }
             self.judge_round(intent.position())?;
         }
@@ -300,10 +300,10 @@ impl Watermark {
     }
 
     /// R13: limits how far one approval may raise the height.
-    fn judge_jump(&self, asked: Position, policy: Policy, rules: u32) -> Result<(), Denial> {
+    fn judge_jump(&self, asked: Position, policy: Policy, old: OldRules) -> Result<(), Denial> {
         let (settled_height, max_jump_heights) = (self.height(), policy.max_jump_heights);
         if let (Self::Ethereum(record), Position::EthereumAttestation { target_epoch, .. }) = (self, asked)
-            && rules >= RULES_WITH_EPOCH_JUMPS
+            && !old.counts_epochs_as_slots
         {
             return record.judge_epoch_jump(target_epoch, max_jump_heights);
         }
@@ -320,10 +320,10 @@ impl Watermark {
         raised: &Self,
         reach_height: u64,
         policy: Policy,
-        rules: u32,
+        old: OldRules,
     ) -> Result<(), Denial> {
-        if matches!(self, Self::Ethereum(_)) && rules >= RULES_WITH_EPOCH_JUMPS {
-            return raised.marks().try_for_each(|(position, _)| self.judge_jump(position, policy, rules));
+        if matches!(self, Self::Ethereum(_)) && !old.counts_epochs_as_slots {
+            return raised.marks().try_for_each(|(position, _)| self.judge_jump(position, policy, old));
         }
         let (asked_height, max_jump_heights) = (raised.height(), policy.max_jump_heights);
         if asked_height.saturating_sub(reach_height) > max_jump_heights {
@@ -389,9 +389,9 @@ impl Watermark {
     }
 
     /// Whether this watermark already refuses everything that conflicts with the claim.
-    pub(crate) fn excludes(&self, claim: &Claim, rules: u32) -> bool {
+    pub(crate) fn excludes(&self, claim: &Claim) -> bool {
         let mut raised = self.clone();
-        if raised.raise(claim, rules).is_err() {
+        if raised.raise(claim).is_err() {
             return false;
         }
 
@@ -407,13 +407,18 @@ impl Watermark {
         self.marks().any(|(_, payload)| payload.is_some())
     }
 
-    /// Raises the watermark to the maximum of itself and the claim, by the rules of this version.
+    /// Raises the watermark to the maximum of itself and the claim.
     ///
     /// # Errors
     /// If the claim is for another protocol, is inconsistent, or is higher than any chain can be.
-    pub(crate) fn raise(&mut self, claim: &Claim, rules: u32) -> Result<(), Denial> {
+    pub(crate) fn raise(&mut self, claim: &Claim) -> Result<(), Denial> {
+        self.raise_under(claim, OldRules::none())
+    }
+
+    /// The same for a command that can be from an old log.
+    pub(crate) fn raise_under(&mut self, claim: &Claim, old: OldRules) -> Result<(), Denial> {
         let before = self.height();
-        self.raise_to(claim, rules)?;
+        self.raise_to(claim, old)?;
         let height = self.height();
         if height > HEIGHT_MAX && height > before {
             return Err(Denial::ClaimTooHigh { height, height_max: HEIGHT_MAX });
@@ -421,9 +426,9 @@ impl Watermark {
         Ok(())
     }
 
-    fn raise_to(&mut self, claim: &Claim, rules: u32) -> Result<(), Denial> {
+    fn raise_to(&mut self, claim: &Claim, old: OldRules) -> Result<(), Denial> {
         match (&mut *self, claim) {
-            (Self::Cometbft(record), Claim::Cometbft(claim)) => record.raise(claim, rules),
+            (Self::Cometbft(record), Claim::Cometbft(claim)) => record.raise(claim, old),
             (Self::Ethereum(record), Claim::Ethereum(claim)) => record.raise(claim)?,
             (Self::Tezos(record), Claim::Tezos(claim)) => record.raise(claim),
             (Self::Generic(record), Claim::Generic(claim)) => record.raise(claim),

@@ -1,6 +1,5 @@
 //! Laws that the watermark of each protocol must keep, for all claims and messages in a small range.
 
-use crate::book::{RULES_NEWEST, Settings};
 use crate::cometbft::{
     self, ClaimedMessage, CometbftClaim, CometbftIntent, CometbftRecord, Content, Step, Timestamp,
 };
@@ -8,6 +7,7 @@ use crate::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent, EthereumReco
 use crate::generic::{GenericClaim, GenericIntent, GenericRecord};
 use crate::intent::Judgement;
 use crate::invariant::tests::{holder, record};
+use crate::rule_version::OldRules;
 use crate::tezos::{self, Kind, LevelRound, TezosClaim, TezosIntent, TezosRecord};
 use crate::{
     Claim, Digest, Epoch, Intent, KeyRecord, NodeName, Policy, Position, Protocol, Watermark, lease,
@@ -117,7 +117,7 @@ fn claims(protocol: Protocol) -> Vec<Claim> {
 }
 
 fn raised(mut watermark: Watermark, claim: &Claim) -> Watermark {
-    watermark.raise(claim, RULES_NEWEST).unwrap();
+    watermark.raise(claim).unwrap();
     watermark
 }
 
@@ -138,7 +138,7 @@ fn watermarks(protocol: Protocol) -> Vec<Watermark> {
 }
 
 fn judge(watermark: &Watermark, intent: &Intent) -> Option<Judgement> {
-    watermark.judge(intent, Epoch(1), Policy::default(), RULES_NEWEST).ok()
+    watermark.judge(intent, Epoch(1), Policy::default(), OldRules::none()).ok()
 }
 
 /// S4 holds even for a caller that does not ask the rules first.
@@ -250,8 +250,7 @@ fn a_holder_gives_back_only_marks_above_the_floor_and_inside_its_window() {
             given.raise_floor(2);
 
             let is_inside = given.marks().all(|(position, _)| (3..=4).contains(&position.height()));
-            let settings = Settings::under(RULES_NEWEST);
-            let released = lease::release(&mut record, &holder(1), Epoch(3), Some(&given), &settings);
+            let released = lease::release(&mut record, &holder(1), Epoch(3), Some(&given), OldRules::none());
             assert_eq!(released.is_ok(), is_inside, "{given:?}");
         }
     }

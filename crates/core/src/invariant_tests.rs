@@ -2,7 +2,6 @@
 //! record for the tests of this crate.
 
 use super::*;
-use crate::book::RULES_NEWEST;
 use crate::cometbft::{CometbftClaim, CometbftIntent, CometbftRecord, Position, Step, Timestamp};
 use crate::ids::{Digest, Epoch, Holder, Incarnation};
 use crate::intent::{Claim, Intent, Watermark};
@@ -206,7 +205,7 @@ fn what_commands_do_is_let_through() {
         fine("a handover", record(), |r| (r.epoch, r.holder) = (Epoch(4), Some(holder(2)))),
         fine("a release", record(), |r| r.holder = None),
         fine("an import", record(), |r| {
-            r.watermark.raise(&Claim::Cometbft(CometbftClaim::floor(200)), RULES_NEWEST).unwrap();
+            r.watermark.raise(&Claim::Cometbft(CometbftClaim::floor(200))).unwrap();
             r.version += 1;
         }),
         fine("an import of the same position", record(), |r| {

@@ -1,6 +1,5 @@
 //! A validator key in the cluster: identity, state, policy, lease, watermark.
 
-use crate::book::{RULES_OLDEST, RULES_WITH_IDENTITY, RULES_WITH_SHARED, RULES_WITH_WINDOWS};
 use crate::ids::{Digest, Epoch, Holder, KeyId};
 use crate::intent::Watermark;
 use crate::text::{ChainId, KeyName, Reason, SignerId};
@@ -303,18 +302,6 @@ impl Policy {
         let max_jump_heights = protocol.defaults().max_jump_heights;
         Self { max_jump_heights, lock_rule: true, window_heights: 0, lease_ttl_ms: None, shared: false }
     }
-
-    /// The oldest rule version that knows these settings.
-    pub fn rules_needed(&self) -> u32 {
-        if self.shared {
-            return RULES_WITH_SHARED;
-        }
-        match (self.lease_ttl_ms, self.window_heights) {
-            (Some(_), _) => RULES_WITH_IDENTITY,
-            (None, 1..) => RULES_WITH_WINDOWS,
-            (None, 0) => RULES_OLDEST,
-        }
-    }
 }
 
 /// Everything the cluster knows about one key.
@@ -395,7 +382,7 @@ pub struct Primary {
     pub returned_by: Option<SignerId>,
 }
 
-/// See [`KeyRecord::old_history`].
+/// See [`KeyRecord::old_history`]. Only clusters that older releases restored have the first three.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 #[cbor(index_only)]
 pub enum OldHistory {
@@ -409,30 +396,9 @@ pub enum OldHistory {
     /// certainly was in an old cluster.
     #[n(2)]
     MissingSince,
-    /// The key was added after a restore under rule version 9 or later. The book has the facts, and no flag.
+    /// The key was added after the restore. The facts of the book say what is known.
     #[n(3)]
     InFacts,
-}
-
-impl OldHistory {
-    /// Whether the operator's statement is still missing.
-    pub fn is_missing(self) -> bool {
-        matches!(self, Self::Missing | Self::MissingSince)
-    }
-
-    /// The new value after an import that raises the record.
-    pub(crate) fn after_import(self) -> Option<Self> {
-        match self {
-            Self::Missing | Self::Stated => Some(Self::Stated),
-            Self::MissingSince => None,
-            Self::InFacts => Some(self),
-        }
-    }
-
-    /// The new value after another restore.
-    pub(crate) fn after_restore(self) -> Option<Self> {
-        self.is_missing().then_some(Self::MissingSince)
-    }
 }
 
 /// See [`KeyRecord::unused`].

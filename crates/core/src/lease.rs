@@ -2,7 +2,7 @@
 //!
 //! They keep S3: at every log index a key has at most one holder, and epochs strictly increase.
 
-use crate::book::{RULES_WITH_GROUNDS, RULES_WITH_RETURNS_ABOVE_FLOOR, Settings};
+use crate::book::Settings;
 use crate::command::Grounds;
 use crate::denial::Denial;
 use crate::ids::{Epoch, Holder};
@@ -10,6 +10,7 @@ use crate::intent::Watermark;
 use crate::invariant::Invariant;
 use crate::key::KeyRecord;
 use crate::rule::Rule;
+use crate::rule_version::OldRules;
 use crate::verdict::{Grant, Verdict};
 
 fn already_done(record: &KeyRecord, rule: Rule) -> Verdict {
@@ -79,7 +80,7 @@ pub(crate) fn acquire(record: &mut KeyRecord, holder: &Holder, expected: Epoch) 
     }
 }
 
-/// Revokes and grants in one step (R18, R20, R21, R27, R25, R41). Changes nothing if `to` already holds the lease.
+/// Revokes and grants in one step (R18, R20, R21, R27, R25). Changes nothing if `to` already holds the lease.
 pub(crate) fn handover(
     record: &mut KeyRecord,
     to: &Holder,
@@ -95,7 +96,6 @@ pub(crate) fn handover(
     check_epoch(record, expected)?;
     if let Some(grounds) = grounds {
         check_automation(record, grounds, cluster)?;
-        cluster.check_rules(RULES_WITH_GROUNDS)?;
     }
 
     // A drain can end with the return of the lease.
@@ -133,7 +133,7 @@ pub(crate) fn release(
     holder: &Holder,
     epoch: Epoch,
     give_back: Option<&Watermark>,
-    cluster: &Settings,
+    old: OldRules,
 ) -> Result<Verdict, Denial> {
     if record.epoch == epoch && record.holder.is_none() {
         return Ok(already_done(record, Rule::LeaseReleased));
@@ -149,7 +149,7 @@ pub(crate) fn release(
     // Cosigners take the watermark for an approval, so the holder of a split key must not write it.
     if let Some(given) = give_back.filter(|_| !record.is_split()) {
         check_give_back(record, given)?;
-        if cluster.rules() >= RULES_WITH_RETURNS_ABOVE_FLOOR {
+        if !old.ignores_floor_of_returns {
             check_above_floor(&record.watermark, given)?;
         }
         record.watermark = given.clone();

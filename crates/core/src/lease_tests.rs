@@ -7,7 +7,7 @@ use crate::intent::Claim;
 use crate::invariant::tests::{holder, precommit, reason, record, record_with_window};
 
 fn by_operator(record: &mut KeyRecord, to: &Holder, expected: Epoch) -> Result<Verdict, Denial> {
-    handover(record, to, expected, None, &Settings::under(1))
+    handover(record, to, expected, None, &Settings::new(RULES_NEWEST))
 }
 
 /// This epoch cannot occur in practice. It must be refused as a broken invariant: a panic would repeat at each replay.
@@ -59,7 +59,7 @@ fn a_give_back_continues_the_record_inside_the_window() {
     for last_height in [106, 109] {
         let mut record = record_with_window();
         let given = given(|mark| mark.advance(&precommit(last_height, 2), Epoch(3)).unwrap());
-        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), &Settings::under(7));
+        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), OldRules::none());
         assert_eq!(verdict, Ok(Verdict::Released { epoch: Epoch(3) }));
         assert_eq!(record.watermark, given);
         assert_eq!((record.holder, record.window_height), (None, None));
@@ -69,9 +69,7 @@ fn a_give_back_continues_the_record_inside_the_window() {
 #[test]
 fn a_give_back_that_leaves_the_window_or_the_record_is_refused() {
     let below = Watermark::Cometbft(crate::cometbft::CometbftRecord::new(100));
-    let raised = |floor| {
-        given(|mark| mark.raise(&Claim::Cometbft(CometbftClaim::floor(floor)), RULES_NEWEST).unwrap())
-    };
+    let raised = |floor| given(|mark| mark.raise(&Claim::Cometbft(CometbftClaim::floor(floor))).unwrap());
     let torn = given(|mark| {
         let Watermark::Cometbft(record) = mark else { unreachable!("the sample is of CometBFT") };
         record.lock.as_mut().unwrap().height = 106;
@@ -85,7 +83,7 @@ fn a_give_back_that_leaves_the_window_or_the_record_is_refused() {
     ];
     for (name, given) in unsound {
         let mut record = record_with_window();
-        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), &Settings::under(7));
+        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), OldRules::none());
         assert!(matches!(verdict, Err(Denial::GiveBackUnsound { up_to_height: Some(109), .. })), "{name}");
         assert_eq!(record, record_with_window(), "{name}");
     }
@@ -95,9 +93,9 @@ fn a_give_back_that_leaves_the_window_or_the_record_is_refused() {
 fn without_a_window_only_the_record_itself_comes_back() {
     let mut unchanged = record();
     let own = unchanged.watermark.clone();
-    assert!(release(&mut unchanged, &holder(1), Epoch(3), Some(&own), &Settings::under(7)).is_ok());
+    assert!(release(&mut unchanged, &holder(1), Epoch(3), Some(&own), OldRules::none()).is_ok());
     let more = given(|mark| mark.advance(&precommit(106, 2), Epoch(3)).unwrap());
-    let refused = release(&mut record(), &holder(1), Epoch(3), Some(&more), &Settings::under(7));
+    let refused = release(&mut record(), &holder(1), Epoch(3), Some(&more), OldRules::none());
     assert!(matches!(refused, Err(Denial::GiveBackUnsound { up_to_height: None, .. })));
 }
 
@@ -105,7 +103,7 @@ fn without_a_window_only_the_record_itself_comes_back() {
 #[test]
 fn a_pause_refuses_automatic_moves_and_no_other() {
     let paused = KeyRecord { automation_paused: Some(reason()), ..record() };
-    let (settings, to, seen) = (Settings::under(3), holder(2), Epoch(3));
+    let (settings, to, seen) = (Settings::new(RULES_NEWEST), holder(2), Epoch(3));
     let fenced = Grounds::Fenced(reason());
     let refused = Err(Denial::AutomationPaused { paused: reason() });
     assert_eq!(handover(&mut paused.clone(), &to, seen, Some(&Grounds::Automatic), &settings), refused);
@@ -116,13 +114,4 @@ fn a_pause_refuses_automatic_moves_and_no_other() {
         ));
     }
     assert!(handover(&mut record(), &to, seen, Some(&Grounds::Automatic), &settings).is_ok());
-}
-
-#[test]
-fn grounds_wait_for_their_rule_version() {
-    let refused = Err(Denial::RulesTooOld { current: 2, needed: 3 });
-    for grounds in [Grounds::Automatic, Grounds::Fenced(reason())] {
-        let verdict = handover(&mut record(), &holder(2), Epoch(3), Some(&grounds), &Settings::under(2));
-        assert_eq!(verdict, refused);
-    }
 }

@@ -4,16 +4,14 @@
 //! nothing. Every change ends an open window, because its holder uses the settings from when the window was opened. The
 //! exceptions are a pause of automation and the primary: they do not affect approvals, so the window stays open.
 
-use crate::book::{
-    ADDED_LATER, RULES_WITH_AUTOMATION, RULES_WITH_BAKERS, RULES_WITH_OLD_CLUSTER, RULES_WITH_PRIMARY,
-    RULES_WITH_UNSEEN_FROZEN, Settings, quarantined,
-};
+use crate::book::quarantined;
 use crate::denial::Denial;
 use crate::ethereum;
 use crate::intent::Claim;
 use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy, Primary, Protocol};
 use crate::key::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, SIGNERS_PER_KEY_MAX, WINDOW_HEIGHTS_MAX};
 use crate::rule::Rule;
+use crate::rule_version::OldRules;
 use crate::split;
 use crate::text::{Reason, SignerId};
 use crate::verdict::Verdict;
@@ -82,32 +80,7 @@ pub(crate) fn unfreeze(record: &mut KeyRecord, expected: u64) -> Result<Verdict,
     set_state(record, expected, state)
 }
 
-/// Lifts a quarantine. A key that is also frozen stays frozen. A key that was added after a restore needs a statement
-/// about the old cluster (R39). A key with an identity lease needs none: its old validator is fenced, and there are no
-/// heights to state.
-pub(crate) fn lift_quarantine(
-    record: &mut KeyRecord,
-    expected: u64,
-    never_in_old_cluster: bool,
-    cluster: &Settings,
-) -> Result<Verdict, Denial> {
-    check_not_retired(record)?;
-    if !matches!(record.state, KeyState::Quarantined { .. }) {
-        return Ok(already_done(record));
-    }
-    check_version(record, expected)?;
-    if never_in_old_cluster {
-        cluster.check_rules(RULES_WITH_OLD_CLUSTER)?;
-        if !matches!(record.old_history, Some(OldHistory::Missing | OldHistory::Stated)) {
-            return Err(Denial::WasInOldCluster { name: record.name.clone() });
-        }
-        record.old_history = Some(OldHistory::Stated);
-    } else if lacks_old_history(record) && record.policy.lease_ttl_ms.is_none() {
-        return Err(old_history_missing(record));
-    }
-    Ok(end_quarantine(record))
-}
-
+/// A key that is also frozen stays frozen.
 pub(crate) fn end_quarantine(record: &mut KeyRecord) -> Verdict {
     if let KeyState::Quarantined { frozen, .. } = &record.state {
         record.state = frozen.clone().map_or(KeyState::Active, |reason| KeyState::Frozen { reason });
@@ -115,26 +88,8 @@ pub(crate) fn end_quarantine(record: &mut KeyRecord) -> Verdict {
     finish_change(record)
 }
 
-/// Raises the watermark to the report of a signer. A report above the record disproves what the operator has stated
-/// about the old cluster. So the key is quarantined, even if it was active, and its history is missing again (R39).
-pub(crate) fn raise_by_report(
-    record: &mut KeyRecord,
-    claim: &Claim,
-    cluster: &Settings,
-) -> Result<(), Denial> {
-    let (reach_height, old_history) = (record.reach_height(), record.old_history);
-    import(record, record.version, claim, false, cluster)?;
-    // One signer does not know what the others signed, so its report is no statement.
-    (record.old_history, record.unused) = (old_history, None);
-    if record.reach_height() > reach_height {
-        record.old_history = Some(OldHistory::MissingSince);
-        record.state = quarantined_again(&record.state, DISPROVED);
-    }
-    Ok(())
-}
-
-/// Why a key is quarantined after a report.
-const DISPROVED: &str = "a signer has signed more than the restore excluded";
+/// Why older rules quarantined a key after a report.
+pub(crate) const DISPROVED: &str = "a signer has signed more than the restore excluded";
 
 /// Why a key is quarantined after a report that has not raised it.
 const REPORTED_LATE: &str =
@@ -159,10 +114,6 @@ impl KeyRecord {
             _ => None,
         }
     }
-}
-
-fn lacks_old_history(record: &KeyRecord) -> bool {
-    record.old_history.is_some_and(OldHistory::is_missing)
 }
 
 /// The refusal of R39: the key's signing history in the old cluster was not stated.
@@ -198,9 +149,9 @@ pub(crate) fn set_policy(
     expected: u64,
     policy: Policy,
     reason: &Reason,
-    cluster: &Settings,
+    old: OldRules,
 ) -> Result<Verdict, Denial> {
-    check_policy(&record.chain, policy, cluster.rules())?;
+    check_policy(&record.chain, policy, old)?;
     check_not_retired(record)?;
     if record.policy == policy {
         return Ok(already_done(record));
@@ -214,17 +165,13 @@ pub(crate) fn set_policy(
         return Err(Denial::IdentityHeld { holder: holder.clone(), epoch: record.epoch });
     }
     check_version(record, expected)?;
-    cluster.check_rules(policy.rules_needed())?;
+    check_windows_known(policy, old)?;
     let signed_unseen =
         record.unused.is_none() && record.policy.lease_ttl_ms.is_some() && policy.lease_ttl_ms.is_none();
-    if signed_unseen && cluster.rules() >= RULES_WITH_UNSEEN_FROZEN {
+    if signed_unseen && !old.ignores_identity_history {
         // Replace the reason of an older freeze too: the operator who unfreezes the key must read what is missing.
         let missing = Reason::parse(SIGNED_UNSEEN).unwrap_or_else(|_| reason.clone());
         record.state = frozen(&record.state, &missing);
-    }
-    if record.policy.lease_ttl_ms.is_some() && policy.lease_ttl_ms.is_none() && lacks_old_history(record) {
-        // From now on, heights matter for this key, including those from the old cluster.
-        record.state = quarantined_again(&record.state, ADDED_LATER);
     }
     record.policy = policy;
     let verdict = finish_change(record);
@@ -248,14 +195,12 @@ pub(crate) fn set_automation(
     record: &mut KeyRecord,
     expected: u64,
     paused: Option<&Reason>,
-    cluster: &Settings,
 ) -> Result<Verdict, Denial> {
     check_not_retired(record)?;
     if record.automation_paused.as_ref() == paused {
         return Ok(already_done(record));
     }
     check_version(record, expected)?;
-    cluster.check_rules(RULES_WITH_AUTOMATION)?;
     record.automation_paused = paused.cloned();
     record.version = record.version.saturating_add(1);
     Ok(Verdict::Changed { version: record.version })
@@ -266,9 +211,7 @@ pub(crate) fn set_primary(
     record: &mut KeyRecord,
     expected: u64,
     signer: Option<&SignerId>,
-    cluster: &Settings,
 ) -> Result<Verdict, Denial> {
-    cluster.check_rules(RULES_WITH_PRIMARY)?;
     if let Some(signer) = signer
         && !record.is_registered(signer)
     {
@@ -327,22 +270,17 @@ pub(crate) fn import(
     expected: u64,
     claim: &Claim,
     jump_confirmed: bool,
-    cluster: &Settings,
+    old: OldRules,
 ) -> Result<Verdict, Denial> {
     let mut raised = record.watermark.clone();
-    raised.raise(claim, cluster.rules())?;
+    raised.raise_under(claim, old)?;
     check_not_retired(record)?;
     if raised == record.watermark {
         return Ok(already_done(record));
     }
     check_version(record, expected)?;
     if !jump_confirmed {
-        let (reach_height, rules) = (record.reach_height(), cluster.rules());
-        record.watermark.judge_import_jump(&raised, reach_height, record.policy, rules)?;
-    }
-    // A claim that does not raise the record says nothing about the old cluster.
-    if raised.newest_duty() > record.watermark.newest_duty() {
-        record.old_history = record.old_history.and_then(OldHistory::after_import);
+        record.watermark.judge_import_jump(&raised, record.reach_height(), record.policy, old)?;
     }
     record.watermark = raised;
     if record.watermark.may_repeat() {
@@ -361,11 +299,11 @@ pub(crate) fn check_signers(signers: &[SignerId]) -> Result<(), Denial> {
 }
 
 /// R33: the settings must be within their limits, and fit each other and the key's protocol.
-pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy, rules: u32) -> Result<(), Denial> {
+pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy, old: OldRules) -> Result<(), Denial> {
     let Policy { max_jump_heights, lock_rule: _, window_heights, lease_ttl_ms, shared } = policy;
     let can_be_shared = match chain {
         ChainIdentity::Cometbft(_) | ChainIdentity::Testnet { .. } => false,
-        ChainIdentity::Tezos(_) => rules >= RULES_WITH_BAKERS,
+        ChainIdentity::Tezos(_) => !old.lacks_bakers,
         ChainIdentity::Ethereum { .. } | ChainIdentity::Generic(_) => true,
     };
     if shared && (!can_be_shared || window_heights != 0 || lease_ttl_ms.is_some()) {
@@ -387,6 +325,14 @@ pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy, rules: u32) ->
         return Ok(());
     }
     Err(Denial::UnsoundPolicy { window_heights, max_jump_heights, protocol: chain.protocol() })
+}
+
+/// R41, in a replay of rule version 1.
+pub(crate) fn check_windows_known(policy: Policy, old: OldRules) -> Result<(), Denial> {
+    if old.lacks_windows && policy.window_heights > 0 {
+        return Err(Denial::RulesTooOld { current: 1, needed: 2 });
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::vec;
 use std::vec::Vec;
 
 fn import(record: &mut KeyRecord, expected: u64, claim: &Claim, confirmed: bool) -> Result<Verdict, Denial> {
-    super::import(record, expected, claim, confirmed, &Settings::under(1))
+    super::import(record, expected, claim, confirmed, OldRules::none())
 }
 
 type Change = fn(&mut KeyRecord, u64) -> Result<Verdict, Denial>;
@@ -27,9 +27,7 @@ fn floor(height: u64) -> Claim {
 const CHANGES: [(&str, Change); 5] = [
     ("freeze", |record, version| freeze(record, version, &reason())),
     ("retire", |record, version| retire(record, version, &reason())),
-    ("policy", |record, version| {
-        set_policy(record, version, Policy::default(), &reason(), &Settings::under(2))
-    }),
+    ("policy", |record, version| set_policy(record, version, Policy::default(), &reason(), OldRules::none())),
     ("signers", |record, version| set_signers(record, version, &[signer("alpha"), signer("beta")])),
     ("import", |record, version| import(record, version, &floor(107), false)),
 ];
@@ -129,20 +127,8 @@ fn a_policy_can_be_kept_by_the_protocol() {
         (&ethereum, policy(1, 64), false),
     ];
     for (chain, policy, sound) in table {
-        assert_eq!(check_policy(chain, policy, RULES_WITH_BAKERS).is_ok(), sound, "{chain} {policy:?}");
+        assert_eq!(check_policy(chain, policy, OldRules::none()).is_ok(), sound, "{chain} {policy:?}");
     }
-}
-
-#[test]
-fn windows_wait_for_their_rule_version() {
-    let windows = Policy { window_heights: 1, ..Policy::default() };
-    let check = |policy: Policy, rules| Settings::under(rules).check_rules(policy.rules_needed());
-    assert_eq!(check(Policy::default(), 1), Ok(()));
-    assert_eq!(check(windows, 1), Err(Denial::RulesTooOld { current: 1, needed: 2 }));
-    assert_eq!(check(windows, 2), Ok(()));
-    let identity = Policy { lease_ttl_ms: Some(1_000), ..Policy::default() };
-    assert_eq!(check(identity, 2), Err(Denial::RulesTooOld { current: 2, needed: 3 }));
-    assert_eq!(check(identity, 3), Ok(()));
 }
 
 #[test]
@@ -159,7 +145,7 @@ fn an_identity_lease_is_bounded_and_for_generic_keys() {
         (&tezos, of(1_000), false),
     ];
     for (chain, policy, sound) in table {
-        assert_eq!(check_policy(chain, policy, RULES_WITH_BAKERS).is_ok(), sound, "{chain} {policy:?}");
+        assert_eq!(check_policy(chain, policy, OldRules::none()).is_ok(), sound, "{chain} {policy:?}");
     }
 }
 
@@ -179,11 +165,8 @@ fn all_keys_but_those_of_cometbft_are_shared_and_without_any_lease() {
         (&generic, Policy { lease_ttl_ms: Some(8_000), ..shared }, false),
     ];
     for (chain, policy, sound) in table {
-        assert_eq!(check_policy(chain, policy, RULES_WITH_BAKERS).is_ok(), sound, "{chain} {policy:?}");
+        assert_eq!(check_policy(chain, policy, OldRules::none()).is_ok(), sound, "{chain} {policy:?}");
     }
-    assert!(check_policy(&tezos, shared, 6).is_err(), "as the release with rule version 6 decides");
-    let check = |rules| Settings::under(rules).check_rules(shared.rules_needed());
-    assert_eq!((check(4).is_ok(), check(5).is_ok()), (false, true));
 }
 
 /// A key that was off for a weekend needs no import.
@@ -200,13 +183,12 @@ fn ethereum_and_tezos_keys_may_be_off_for_a_month() {
 fn nothing_is_changed_under_the_holder_of_an_identity_lease() {
     let before = identity_record();
     let held = || Err(Denial::IdentityHeld { holder: holder(1), epoch: before.epoch });
-    let settings = Settings::under(3);
     for lease_ttl_ms in [None, Some(9_000)] {
         let mut record = before.clone();
         let policy = Policy { lease_ttl_ms, ..before.policy };
-        assert_eq!(set_policy(&mut record, 7, policy, &reason(), &settings), held());
+        assert_eq!(set_policy(&mut record, 7, policy, &reason(), OldRules::none()), held());
         record.holder = None;
-        assert!(set_policy(&mut record, 7, policy, &reason(), &settings).is_ok());
+        assert!(set_policy(&mut record, 7, policy, &reason(), OldRules::none()).is_ok());
     }
     let others = [signer("beta"), signer("gamma")];
     assert_eq!(set_signers(&mut before.clone(), 7, &others), held());
@@ -218,23 +200,17 @@ fn nothing_is_changed_under_the_holder_of_an_identity_lease() {
 /// A pause also works for a stopped key, because automation is a setting, not a state.
 #[test]
 fn a_pause_leaves_the_window_and_a_second_copy_changes_nothing() {
-    let settings = Settings::under(3);
     let mut record = KeyRecord { state: KeyState::Frozen { reason: reason() }, ..record_with_window() };
     let before = record.clone();
-    let paused = set_automation(&mut record, 7, Some(&reason()), &settings);
+    let paused = set_automation(&mut record, 7, Some(&reason()));
     assert_eq!(paused, Ok(Verdict::Changed { version: 8 }));
     assert_eq!((&record.holder, record.window_height), (&before.holder, before.window_height));
     assert_eq!(invariant::check(&before, &record), Ok(()));
-    let again = set_automation(&mut record, 7, Some(&reason()), &settings);
+    let again = set_automation(&mut record, 7, Some(&reason()));
     assert!(matches!(again, Ok(Verdict::AlreadyDone { version: 8, .. })), "{again:?}");
-    assert_eq!(
-        set_automation(&mut record, 7, None, &settings),
-        Err(Denial::VersionMoved { current: 8, expected: 7 })
-    );
-    assert_eq!(set_automation(&mut record, 8, None, &settings), Ok(Verdict::Changed { version: 9 }));
+    assert_eq!(set_automation(&mut record, 7, None), Err(Denial::VersionMoved { current: 8, expected: 7 }));
+    assert_eq!(set_automation(&mut record, 8, None), Ok(Verdict::Changed { version: 9 }));
     assert_eq!(KeyRecord { version: 7, ..record }, before);
-    let old = set_automation(&mut before.clone(), 7, Some(&reason()), &Settings::under(2));
-    assert_eq!(old, Err(Denial::RulesTooOld { current: 2, needed: 3 }));
 }
 
 /// A claim below the record changes nothing, so the window stays open.

@@ -5,11 +5,9 @@
 //!
 //! This only widens R13, which protects a key from a standstill. No rule against a double sign changes.
 
-use crate::book::{RULES_WITH_OUTAGES, Settings};
 use crate::cometbft::CometbftIntent;
 use crate::{
-    Action, Command, Denial, Holder, Intent, KeyId, KeyRecord, KeyState, Policy, Protocol, State, Verdict,
-    lease,
+    Action, Command, Holder, Intent, KeyId, KeyRecord, KeyState, Policy, Protocol, State, Verdict, lease,
 };
 use minicbor::{Decode, Encode};
 
@@ -82,10 +80,9 @@ impl KeyRecord {
 }
 
 /// The version of the record stays, because no operator has changed anything.
-pub(crate) fn explain(record: &mut KeyRecord, height: u64, cluster: &Settings) -> Result<Verdict, Denial> {
-    cluster.check_rules(RULES_WITH_OUTAGES)?;
+pub(crate) fn explain(record: &mut KeyRecord, height: u64) -> Verdict {
     record.explained_height = record.explained_height.max(Some(height));
-    Ok(Verdict::Changed { version: record.version })
+    Verdict::Changed { version: record.version }
 }
 
 impl Action {
@@ -130,6 +127,6 @@ impl State {
         let jump = height.saturating_sub(reach).saturating_add(record.policy.window_heights);
         let is_far = jump > record.policy_from(reach).max_jump_heights;
         let may_ask = record.state == KeyState::Active && lease::check_asker(record, holder, epoch).is_ok();
-        (is_far && may_ask && self.rule_version() >= RULES_WITH_OUTAGES).then_some((holder, height))
+        (is_far && may_ask).then_some((holder, height))
     }
 }

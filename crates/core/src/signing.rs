@@ -5,6 +5,7 @@ use crate::ids::{ClusterId, Epoch, KeyId, LogPosition};
 use crate::intent::{Intent, Judgement, Watermark};
 use crate::invariant::Invariant;
 use crate::key::{KeyRecord, Policy};
+use crate::rule_version::OldRules;
 use crate::verdict::{Approval, Approved, Reserved, Verdict};
 
 /// The lease epoch of a request, and its position in the log.
@@ -14,8 +15,7 @@ pub(crate) struct LeaseContext {
     pub(crate) key: KeyId,
     pub(crate) epoch: Epoch,
     pub(crate) at: LogPosition,
-    /// The rule version in force.
-    pub(crate) rules: u32,
+    pub(crate) old: OldRules,
 }
 
 /// Approves one payload (R17, R6 to R14). Only this command changes a record in place. That is safe, because it changes
@@ -51,7 +51,7 @@ pub(crate) fn judge_and_advance(
     context: LeaseContext,
     intent: &Intent,
 ) -> Result<Approved, Denial> {
-    let (approval, timestamp) = match watermark.judge(intent, context.epoch, policy, context.rules)? {
+    let (approval, timestamp) = match watermark.judge(intent, context.epoch, policy, context.old)? {
         Judgement::Repeat(timestamp) => (Approval::Repeat, timestamp),
         Judgement::Advance => {
             let advanced = watermark.advance(intent, context.epoch);

@@ -4,7 +4,6 @@
 //! whole key, and cannot make the cluster forget that a key is split. Whether shares belong together is not decided
 //! here: the signers calculate that from the public halves.
 
-use crate::book::{RULES_WITH_SPLITS, Settings};
 use crate::denial::Denial;
 use crate::ids::Digest;
 use crate::key::KeyRecord;
@@ -59,7 +58,6 @@ pub(crate) fn set_share(
     record: &mut KeyRecord,
     signer: &SignerId,
     share: Option<HeldShare>,
-    cluster: &Settings,
 ) -> Result<Verdict, Denial> {
     if !record.is_registered(signer) {
         return Err(Denial::NotRegistered { signer: signer.clone() });
@@ -67,7 +65,6 @@ pub(crate) fn set_share(
     if record.share_of(signer) == share {
         return Ok(already_done(record));
     }
-    cluster.check_rules(RULES_WITH_SPLITS)?;
     record.change_shares(|shares| {
         shares.remove(signer);
         shares.extend(share.map(|share| (signer.clone(), share)));

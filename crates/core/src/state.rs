@@ -3,7 +3,7 @@
 //! Replicas that applied the same log have the same bytes.
 
 use crate::audit::AuditChain;
-use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS, RULES_WITH_OUTAGES, Sources};
+use crate::book::{Book, RULES_NEWEST, Sources};
 use crate::command::{Action, Command};
 use crate::events::{Recorded, Stamp, TrailHead, TrailView};
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
@@ -70,38 +70,20 @@ impl State {
     /// # Panics
     /// If it is the same cluster.
     pub fn restored(&self, cluster: ClusterId, reason: &Reason, sources: Sources) -> Self {
-        self.continued_by(self.book.restored(cluster, reason, sources), reason)
-    }
+        let book = self.book.restored(cluster, reason, sources);
+        let trail = Some(Box::new(self.trail.clone().unwrap_or_default().restored(reason)));
 
-    /// The same under rule version 7 or 8.
-    ///
-    /// # Panics
-    /// If it is the same cluster.
-    pub fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
-        self.continued_by(self.book.restored_with(cluster, reason, findings), reason)
-    }
-
-    fn continued_by(&self, book: Book, reason: &Reason) -> Self {
-        let trail = (book.rules() >= RULES_WITH_EVENTS)
-            .then(|| Box::new(self.trail.clone().unwrap_or_default().restored(reason)));
-        Self::first_of(book, trail)
-    }
-
-    /// The same under rule version 6 ([`Book::restored_as`]), as release 3159e506 restores.
-    ///
-    /// # Panics
-    /// If it is the same cluster.
-    pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
-        Self::first_of(self.book.restored_as(cluster, reason), None)
-    }
-
-    /// The audit chain starts with a digest of the state. So replicas that were restored from different backups differ
-    /// from the first command on.
-    fn first_of(book: Book, trail: Option<Box<TrailHead>>) -> Self {
+        // The audit chain starts with a digest of the state. So replicas that were restored from different backups
+        // differ from the first command on.
         let mut restored =
             Self { book, applied: None, chain: AuditChain::start(), trail, progress: BTreeMap::new() };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored
+    }
+
+    /// This state as if its rules had been raised, without an entry in the log. For restores and tests.
+    pub fn with_newest_rules(self) -> Self {
+        Self { book: self.book.with_newest_rules(), ..self }
     }
 
     pub fn book(&self) -> &Book {
@@ -180,7 +162,7 @@ impl State {
         if stamp.is_none() && self.trail().is_none() {
             return Recorded::default();
         }
-        if let Some(stamp) = stamp.filter(|_| self.rule_version() >= RULES_WITH_OUTAGES) {
+        if let Some(stamp) = stamp.filter(|_| !self.book.old_rules().lacks_accounts) {
             verdicts.iter().for_each(|verdict| self.record_progress(verdict, stamp.unix_ms));
         }
 

@@ -8,10 +8,10 @@
 //! of the cluster cannot restart a window from an old record. Nothing is on disk: a restarted process is a new holder,
 //! and the cluster excludes the heights of the replaced holder's window.
 
-use crate::book::RULES_WITH_WINDOWS;
 use crate::denial::Denial;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Intent, Watermark};
+use crate::rule_version::OldRules;
 use crate::signing::{self, LeaseContext};
 use crate::verdict::{Approved, Reserved};
 
@@ -111,9 +111,9 @@ fn approve(open: &mut Reserved, intent: &Intent) -> Result<Approved, Denial> {
     if asked.height() > open.up_to_height {
         return Err(Denial::BeyondWindow { up_to_height: open.up_to_height, asked });
     }
-    // Later rule versions allow more: any first level of a new baker. Inside a window, the limit stays.
-    let rules = RULES_WITH_WINDOWS;
-    let lease = LeaseContext { cluster: open.cluster, key: open.key, epoch: open.epoch, at: open.at, rules };
+    // The cluster approves any first level of a new baker. Inside a window, the limit stays.
+    let old = OldRules { lacks_bakers: true, ..OldRules::none() };
+    let lease = LeaseContext { cluster: open.cluster, key: open.key, epoch: open.epoch, at: open.at, old };
     signing::judge_and_advance(&mut open.watermark, open.policy, lease, intent)
 }
 

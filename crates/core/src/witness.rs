@@ -3,7 +3,6 @@
 //! No approval depends on this file. A judgement can lead to a freeze, and to nothing else. "Foreign" needs proof that
 //! the cluster did not allow the signature. Without that proof, the answer is "unknown".
 
-use crate::book::{RULES_WITH_WITNESS, Settings};
 use crate::cometbft::{Content, Position, Step, Timestamp};
 use crate::denial::Denial;
 use crate::key::{KeyRecord, KeyState};
@@ -198,11 +197,10 @@ pub enum Witnessed {
 }
 
 /// R29: the record stays as it is. So a witness cannot make the command of an operator fail with R36.
-pub(crate) fn accept(record: &KeyRecord, signer: &SignerId, cluster: &Settings) -> Result<Verdict, Denial> {
+pub(crate) fn accept(record: &KeyRecord, signer: &SignerId) -> Result<Verdict, Denial> {
     if !record.is_registered(signer) {
         return Err(Denial::NotRegistered { signer: signer.clone() });
     }
-    cluster.check_rules(RULES_WITH_WITNESS)?;
     Ok(Verdict::AlreadyDone { rule: Rule::Witnessed, epoch: record.epoch, version: record.version })
 }
 

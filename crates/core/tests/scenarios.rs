@@ -24,9 +24,6 @@ const UNREACHABLE: &[(Rule, &str)] = &[(
 /// `docs/spec/rules.md`. Two such rules of one file keep their order.
 const CHECKED_AFTER: &[(&str, Rule, Rule)] = &[
     ("precedence-import.txt", Rule::JumpBounded, Rule::VersionExpected),
-    ("precedence-policy.txt", Rule::RulesInForce, Rule::VersionExpected),
-    ("precedence-add-key.txt", Rule::RulesInForce, Rule::VersionExpected),
-    ("precedence-automation.txt", Rule::RulesInForce, Rule::VersionExpected),
     ("precedence-handover-automatic.txt", Rule::AutomationRuns, Rule::EpochExpected),
     ("precedence-identity.txt", Rule::LeaseOnly, Rule::EpochCurrent),
     ("precedence-shared.txt", Rule::NoLease, Rule::KeyActive),

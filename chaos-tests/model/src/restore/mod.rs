@@ -26,8 +26,8 @@ const SIGNS_AGAIN: &str = "each key can sign again";
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct RestoreSetting {
     pub name: &'static str,
-    /// The rule version that restores: 8 or 9.
-    pub rules: u32,
+    /// The operator states height 1 for the chain. The model must then find a conflict.
+    pub has_false_statements: bool,
     /// The first backup lacks the key.
     is_key_late: bool,
     signatures: u8,
@@ -48,7 +48,7 @@ pub struct RestoreSetting {
 impl RestoreSetting {
     const PLAIN: Self = Self {
         name: "",
-        rules: 9,
+        has_false_statements: false,
         is_key_late: false,
         signatures: 1,
         backups: 0,
@@ -61,11 +61,10 @@ impl RestoreSetting {
     };
     pub const OLD_BACKUP: Self =
         Self { name: "an old backup and a lost signer", signatures: 3, ..Self::PLAIN };
-    pub const LATE_KEY: Self =
+    const LATE_KEY: Self =
         Self { name: "a key newer than the backup", is_key_late: true, signatures: 2, ..Self::PLAIN };
-    pub const LATE_SIGNER: Self =
-        Self { name: "a signer newer than the backup", late_signers: 1, ..Self::PLAIN };
-    pub const OUTDATED: Self = Self {
+    const LATE_SIGNER: Self = Self { name: "a signer newer than the backup", late_signers: 1, ..Self::PLAIN };
+    const OUTDATED: Self = Self {
         name: "outdated directories",
         signatures: 2,
         backups: 1,
@@ -76,7 +75,7 @@ impl RestoreSetting {
     const OPTIONS: Self =
         Self { name: "rare options", rare_statements: 1, removed_signers: 1, ..Self::PLAIN };
     const TWICE: Self = Self { name: "two restores of one backup", restores: 2, ..Self::PLAIN };
-    pub const IN_A_ROW: Self = Self {
+    const IN_A_ROW: Self = Self {
         name: "a restore of a restored cluster, with a late key",
         is_key_late: true,
         restores: 2,
@@ -134,9 +133,8 @@ impl Model for Restores {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(NO_CONFLICT, |_, world: &World| !world.approves_conflict()),
-            // The older rules are only searched for conflicts.
             Property::always(SIGNS_AGAIN, |_, world: &World| {
-                world.left.rules < 9 || world.clone().signs_again()
+                world.left.has_false_statements || world.clone().signs_again()
             }),
         ]
     }

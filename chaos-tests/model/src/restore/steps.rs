@@ -2,7 +2,7 @@
 
 use super::world::{ADD_KEY, Directory, FIRST_CLUSTER, KEY, SIGNERS, STRIDE, World, floor, mark};
 use crate::setting::reason;
-use interlock_core::book::{Findings, Scope, Sources, Statement};
+use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{Action, ClusterId, KeyId, LocalHistory, SignerId, StateName};
 use std::sync::Arc;
@@ -150,7 +150,7 @@ impl World {
                     self.directories.fill(Some(Directory::new(FIRST_CLUSTER, 0)));
                     self.is_intact = false;
                 }
-                self.restore(gives_directories, stated, are_outdated);
+                self.restore(gives_directories, stated);
             }
             Step::Enroll(signer) => self.enroll(signer),
             Step::RunPrintedImport(signer) => {
@@ -213,7 +213,7 @@ impl World {
         let name = &SIGNERS[signer];
         self.report(*KEY, name, self.directories[signer].as_ref().map(Directory::history));
         self.report(KeyId::of_cluster(cluster), name, None);
-        for command in self.book.implied_reports(name) {
+        for command in self.book.implied_reports() {
             self.apply(command.action);
         }
 
@@ -231,6 +231,7 @@ impl World {
     fn statement(&mut self, stated: Stated) -> Option<Statement> {
         let (height, scope, is_confirmed) = match stated {
             Stated::Nothing => return None,
+            Stated::Chain if self.left.has_false_statements => (1, Scope::Chain, true),
             Stated::Chain => (self.height + 1, Scope::Chain, true),
             Stated::FarChain => (self.height + 1, Scope::Chain, false),
             Stated::Mistyped => (MISTYPED_HEIGHT, Scope::Chain, false),
@@ -242,7 +243,7 @@ impl World {
     }
 
     /// As `interlock restore` does it: the rules note the sources, and then each confirmed position is imported.
-    fn restore(&mut self, gives_directories: bool, stated: Stated, are_outdated: bool) {
+    fn restore(&mut self, gives_directories: bool, stated: Stated) {
         self.left.restores -= 1;
         self.has_removed = false;
         self.directories.iter_mut().flatten().for_each(|directory| directory.has_reported = false);
@@ -253,21 +254,13 @@ impl World {
         let given: Vec<_> = given
             .filter_map(|(name, directory)| Some((name.clone(), directory.as_ref()?.history())))
             .collect();
-        let reports = if self.left.rules < 9 && !are_outdated { given.clone() } else { Vec::new() };
-        self.book = if self.left.rules < 9 {
-            self.backup.restored_with(cluster, &reason(), self.findings(&reports, statement.as_ref()))
-        } else {
-            self.backup.restored(cluster, &reason(), self.sources(&given, statement.as_ref()))
-        };
+        self.book = self.backup.restored(cluster, &reason(), self.sources(&given, statement.as_ref()));
 
         for (_, history) in given {
             self.import(history.claim);
         }
         if let Some(Statement { claim, is_confirmed: true, .. }) = statement {
             self.import(claim);
-        }
-        for (signer, history) in reports {
-            self.report(*KEY, &signer, Some(history));
         }
     }
 
@@ -284,28 +277,5 @@ impl World {
             sources.chains.push((ADD_KEY.chain.clone(), statement.clone()));
         }
         sources
-    }
-
-    /// What release 0.3.0 makes of directories that are not outdated, and of the height of the chain.
-    fn findings(&self, given: &[(SignerId, LocalHistory)], chain: Option<&Statement>) -> Findings {
-        let mut findings = Findings { rules: 8, ..Findings::default() };
-        findings.chains.extend(chain.map(|statement| (ADD_KEY.chain.clone(), statement.claim.clone())));
-        findings.watermarks = given.iter().map(|(signer, _)| (*KEY, signer.clone())).collect();
-        let claims: Vec<_> = given.iter().map(|(_, history)| history.claim.clone()).collect();
-
-        let Some(record) = self.backup.key(*KEY) else {
-            for claim in claims {
-                findings.unknown_keys.entry(*KEY).or_insert_with(|| claim.clone()).join(&claim);
-            }
-            return findings;
-        };
-        let open = self.backup.open_history(*KEY);
-        let has_all = record.signers.iter().all(|signer| {
-            given.iter().any(|(name, history)| name == signer && open.is_reached_by(&history.clusters))
-        });
-        if chain.is_none() && !has_all {
-            findings.skipped_keys.push((*KEY, claims));
-        }
-        findings
     }
 }

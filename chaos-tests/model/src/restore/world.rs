@@ -3,7 +3,6 @@
 use super::RestoreSetting;
 use super::steps::Step;
 use crate::setting::reason;
-use interlock_core::book::RULES_OLDEST;
 use interlock_core::cometbft::{self, ClaimedMessage, CometbftClaim, CometbftIntent, Position, Timestamp};
 use interlock_core::command::AddKey;
 use interlock_core::{
@@ -75,7 +74,7 @@ impl World {
     pub(super) fn new(setting: RestoreSetting) -> Self {
         let mut world = Self {
             left: setting,
-            book: Book::new(FIRST_CLUSTER),
+            book: Book::new(FIRST_CLUSTER).with_newest_rules(),
             backup: Arc::new(Book::new(FIRST_CLUSTER)),
             directories: vec![Some(Directory::new(FIRST_CLUSTER, 0)); 2],
             height: 0,
@@ -83,10 +82,6 @@ impl World {
             has_floor: false,
             has_removed: false,
         };
-        for expected_rules in RULES_OLDEST..setting.rules {
-            let raise = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
-            assert!(world.apply_to(KeyId::of_cluster(FIRST_CLUSTER), raise));
-        }
 
         let without_key = world.book.clone();
         assert!(world.apply(Action::AddKey(ADD_KEY.clone())));

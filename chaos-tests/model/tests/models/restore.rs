@@ -1,4 +1,4 @@
-//! The rule that ends a quarantine keeps both properties. The same model finds the double signs of rule version 8.
+//! The rule that ends a quarantine keeps both properties. With a false statement, the model finds a conflict.
 
 use interlock_model::{RestoreSetting, Size, check_restore};
 
@@ -21,16 +21,9 @@ fn large_worlds_keep_both_properties() {
 }
 
 #[test]
-fn rule_version_8_signs_twice() {
-    for (mut setting, cause) in [
-        (RestoreSetting::OLD_BACKUP, "DecideJump"),
-        (RestoreSetting::LATE_SIGNER, "LoseDirectory(2)"),
-        (RestoreSetting::OUTDATED, "are_outdated: true"),
-        (RestoreSetting::IN_A_ROW, "Backup"),
-    ] {
-        setting.rules = 8;
-        let steps = check_restore(setting).conflict.expect(setting.name);
-        println!("{}: {steps}", setting.name);
-        assert!(steps.contains(cause));
-    }
+fn a_false_statement_and_a_lost_directory_give_a_conflict() {
+    let mut setting = RestoreSetting::OLD_BACKUP;
+    setting.has_false_statements = true;
+    let steps = check_restore(setting).conflict.expect("a conflict");
+    assert!(steps.contains("LoseDirectory") && steps.contains("stated: Chain"), "{steps}");
 }

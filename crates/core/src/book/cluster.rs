@@ -1,8 +1,5 @@
 //! What holds for all keys of a cluster: the rule version, whether automation is paused, and who is in maintenance.
 
-use super::RULES_OLDEST;
-use super::{RULES_WITH_AUTOMATION, RULES_WITH_GROUNDS, RULES_WITH_MAINTENANCE};
-use crate::command::Grounds;
 use crate::denial::Denial;
 use crate::ids::Epoch;
 use crate::rule::Rule;
@@ -33,8 +30,8 @@ pub(super) struct Automation {
 }
 
 impl Settings {
-    pub(super) fn new() -> Self {
-        Self { rules: RULES_OLDEST, automation: Automation::default() }
+    pub(crate) fn new(rules: u32) -> Self {
+        Self { rules, automation: Automation::default() }
     }
 
     pub(super) fn decoded(rules: u32, automation: Option<Automation>) -> Self {
@@ -64,7 +61,7 @@ impl Settings {
         &self.automation.in_maintenance
     }
 
-    /// Begins or ends the maintenance of a signer (R36, R41).
+    /// Begins or ends the maintenance of a signer (R36).
     pub(super) fn set_maintenance(
         &mut self,
         expected: u64,
@@ -77,48 +74,24 @@ impl Settings {
             true => changed.in_maintenance.push(signer.clone()),
             false => changed.in_maintenance.retain(|other| other != signer),
         }
-        self.change_automation(expected, changed, RULES_WITH_MAINTENANCE)
-    }
-
-    /// The grounds of a failover, or `None` if the rules in force do not know grounds yet.
-    pub fn grounds(&self, grounds: Grounds) -> Option<Grounds> {
-        (self.rules >= RULES_WITH_GROUNDS).then_some(grounds)
-    }
-
-    /// Under this rule version, for tests of single rules.
-    #[cfg(test)]
-    pub(crate) fn under(rules: u32) -> Self {
-        Self { rules, ..Self::new() }
+        self.change_automation(expected, changed)
     }
 
     pub(super) fn raise_rules(&mut self, rules: u32) {
         self.rules = rules;
     }
 
-    /// R41: refuses if the rule version in force is lower than `needed`.
-    pub(crate) fn check_rules(&self, needed: u32) -> Result<(), Denial> {
-        if self.rules < needed {
-            return Err(Denial::RulesTooOld { current: self.rules, needed });
-        }
-        Ok(())
-    }
-
-    /// Pauses or resumes automation of all keys (R36, R41, R37).
+    /// Pauses or resumes automation of all keys (R36, R37).
     pub(super) fn set_automation(
         &mut self,
         expected: u64,
         paused: Option<&Reason>,
     ) -> Result<Verdict, Denial> {
         let changed = Automation { paused: paused.cloned(), ..self.automation.clone() };
-        self.change_automation(expected, changed, RULES_WITH_AUTOMATION)
+        self.change_automation(expected, changed)
     }
 
-    fn change_automation(
-        &mut self,
-        expected: u64,
-        changed: Automation,
-        rules: u32,
-    ) -> Result<Verdict, Denial> {
+    fn change_automation(&mut self, expected: u64, changed: Automation) -> Result<Verdict, Denial> {
         let current = self.automation.version;
         if self.automation == changed {
             return Ok(Verdict::AlreadyDone { rule: Rule::KeyChanged, epoch: Epoch(0), version: current });
@@ -126,7 +99,6 @@ impl Settings {
         if expected != current {
             return Err(Denial::VersionMoved { current, expected });
         }
-        self.check_rules(rules)?;
         self.automation = Automation { version: current.saturating_add(1), ..changed };
         Ok(Verdict::Changed { version: self.automation.version })
     }

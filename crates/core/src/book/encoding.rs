@@ -2,13 +2,13 @@
 
 use super::Book;
 use super::cluster::{Automation, Settings};
-use super::legacy::Evidence;
 use super::quarantine::Facts;
 use super::removal::Removed;
 use super::restored::Continued;
 use crate::announcement::Announcements;
 use crate::ids::{ClusterId, KeyId};
 use crate::names::Records;
+use crate::old::quarantine::Evidence;
 use crate::text::KeyName;
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;

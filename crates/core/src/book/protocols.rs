@@ -3,7 +3,7 @@
 //! The ID of a key contains its protocol. So two such records would have two watermarks, and both could approve
 //! one height.
 
-use super::{Book, RULES_WITH_ONE_PROTOCOL};
+use super::Book;
 use crate::command::AddKey;
 use crate::denial::Denial;
 use crate::ids::KeyId;
@@ -30,7 +30,7 @@ impl Book {
 
     pub(super) fn check_one_protocol(&self, add: &AddKey) -> Result<(), Denial> {
         match self.under_other_protocol(&add.chain, &add.public_key) {
-            Some(other) if self.rules() >= RULES_WITH_ONE_PROTOCOL => {
+            Some(other) if !self.old_rules().allows_two_protocols => {
                 Err(Denial::TwoProtocols { name: other.name.clone(), protocol: other.chain.protocol() })
             }
             _ => Ok(()),

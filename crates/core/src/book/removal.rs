@@ -3,7 +3,7 @@
 //! A key that is added again continues the lease epochs and versions of its old record. So S3 holds across a removal,
 //! and a command that refers to the old record is refused.
 
-use super::{Book, RULES_WITH_REMOVAL, RULES_WITH_SEEN_REMOVALS};
+use super::Book;
 use crate::command::{AddKey, Command};
 use crate::denial::Denial;
 use crate::ids::{Epoch, KeyId};
@@ -28,9 +28,9 @@ pub(super) struct Trace {
 }
 
 impl Book {
-    /// Removes an unused, active key (R38, R35, R36, R37). Before rule version 4, the record does not say whether a key
-    /// is unused. A frozen key cannot be removed: its signer may have signed without an approval. A key that was added
-    /// after a restore and is still quarantined can be removed: it is quarantined again when it is added again.
+    /// Removes an unused, active key (R38, R35, R36, R37). A frozen key cannot be removed: its signer may have
+    /// signed without an approval. A key that was added after a restore and is still quarantined can be removed: it is
+    /// quarantined again when it is added again.
     pub(super) fn remove_key(&mut self, command: &Command, expected: u64) -> Result<Verdict, Denial> {
         if let Some(Trace { epoch, version }) = self.removed.get(&command.key).copied()
             && expected.checked_add(1) == Some(version)
@@ -65,19 +65,17 @@ impl Book {
     /// R36: a late copy of an earlier `AddKey` must not bring back its claim.
     pub(super) fn check_removal_seen(&self, key: KeyId, add: &AddKey) -> Result<(), Denial> {
         match self.removed_version(key) {
-            Some(version)
-                if add.removed_version != Some(version) && self.rules() >= RULES_WITH_SEEN_REMOVALS =>
-            {
+            Some(version) if add.removed_version != Some(version) && !self.old_rules().ignores_removals => {
                 Err(Denial::KeyRemoved { name: add.name.clone(), version })
             }
             _ => Ok(()),
         }
     }
 
-    /// Makes a new record continue the removed one. Marks it as unused, if the rules in force know that mark. A claimed
-    /// message that may repeat counts like an approval.
+    /// Makes a new record continue the removed one. Marks it as unused. A claimed message that may repeat
+    /// counts like an approval.
     pub(super) fn continue_removed(&mut self, key: KeyId, record: &mut KeyRecord) {
-        if self.settings.rules() >= RULES_WITH_REMOVAL {
+        if !self.old_rules().lacks_removal {
             record.unused = Some(Unused::Yes).filter(|_| !record.watermark.may_repeat());
         }
         if let Some(Trace { epoch, version }) = self.removed.remove(&key) {

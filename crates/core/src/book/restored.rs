@@ -4,14 +4,14 @@
 //! were added. So every key starts quarantined, even a key that is added later (R39). Every lease epoch is higher than
 //! the old ones.
 //!
-//! `quarantine` decides when a key signs again. In a cluster that an older release restored, `legacy` does.
+//! `quarantine` decides when a key signs again.
 
-use super::{Book, RULES_WITH_OLD_CLUSTER};
-use crate::command::{Action, AddKey, Command, OldCluster};
+use super::{Book, RULES_NEWEST};
+use crate::command::{Action, Command};
 use crate::denial::Denial;
-use crate::ids::{ClusterId, Epoch, KeyId};
+use crate::ids::{ClusterId, Epoch, KeyId, LogPosition};
 use crate::intent::Claim;
-use crate::key::{KeyRecord, KeyState, OldHistory, StateName};
+use crate::key::{KeyRecord, KeyState, StateName};
 use crate::rule::Rule;
 use crate::text::{Reason, SignerId};
 use crate::verdict::Verdict;
@@ -24,7 +24,7 @@ pub(crate) const ADDED_LATER: &str = "added after a restore";
 /// A cluster forgets older ancestors.
 pub(super) const ANCESTORS_MAX: usize = 256;
 /// Most keys that can wait for reports before a report about an unknown key is refused.
-pub(super) const WAITING_KEYS_MAX: usize = 1_000_000;
+pub(crate) const WAITING_KEYS_MAX: usize = 1_000_000;
 
 /// What a restored cluster stores about the cluster that it continues.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
@@ -47,7 +47,7 @@ impl Book {
     pub fn ancestors(&self) -> Vec<ClusterId> {
         match (&self.facts, &self.evidence) {
             (Some(facts), _) => facts.ancestors.clone(),
-            (None, Some(evidence)) if evidence.keeps_reports() => evidence.ancestors.clone(),
+            (None, Some(evidence)) if !evidence.ancestors.is_empty() => evidence.ancestors.clone(),
             (None, _) => self.continues().into_iter().collect(),
         }
     }
@@ -58,77 +58,82 @@ impl Book {
         self.ancestors().into_iter().chain(siblings).collect()
     }
 
-    /// Whether this cluster takes reports: it was restored under rule version 7 or later.
+    /// Whether this cluster was restored, and takes the reports of signers.
     pub fn takes_reports(&self) -> bool {
         self.facts.is_some() || self.evidence.is_some()
     }
 
     /// The signers that have not reported about this quarantined key.
     pub fn awaited_signers(&self, key: KeyId) -> Vec<&SignerId> {
-        let Some(record) = self.key(key).filter(|record| is_quarantined(record)) else { return Vec::new() };
-        match &self.facts {
-            Some(facts) => facts.awaited(key, record),
-            None => self.evidence.iter().flat_map(|evidence| evidence.awaited(key)).collect(),
+        match (&self.facts, self.key(key)) {
+            (Some(facts), Some(record)) if is_quarantined(record) => facts.awaited(key, record),
+            _ => Vec::new(),
         }
     }
 
     /// The position that this key must import, or an operator must discard, before its quarantine can end.
     pub fn unconfirmed_jump(&self, key: KeyId) -> Option<Claim> {
-        match &self.facts {
-            Some(facts) => facts.unconfirmed(key, self.key(key).filter(|record| is_quarantined(record))?),
-            None => self.legacy_jump(key).cloned(),
-        }
+        let record = self.key(key).filter(|record| is_quarantined(record))?;
+        self.facts.as_ref()?.unconfirmed(key, record)
     }
 
-    /// What the reports of this signer imply for keys that they do not name: a stored lift can pass, or the stated
-    /// height of their chain is wrong. A command changes only one key, so the leader must propose these commands.
-    pub fn implied_reports(&self, signer: &SignerId) -> Vec<Command> {
-        let Some(facts) = &self.facts else { return self.legacy_implied_reports(signer) };
-        let unsettled = self.keys().filter(|(key, record)| facts.is_unsettled(*key, record));
-        unsettled
-            .map(|(key, _)| Command { cluster: self.cluster, key, action: Action::CheckHistory })
-            .collect()
+    /// What new reports imply for keys that they do not name: a stored lift can pass, or the stated height of their
+    /// chain is wrong. A command changes only one key, so the leader must propose these commands.
+    pub fn implied_reports(&self) -> Vec<Command> {
+        let check = |key| Command { cluster: self.cluster, key, action: Action::CheckHistory };
+        if let Some(facts) = &self.facts {
+            let unsettled = self.keys().filter(|(key, record)| facts.is_unsettled(*key, record));
+            return unsettled.map(|(key, _)| check(key)).collect();
+        }
+
+        // Only `apply` knows the rules of an old quarantine. So each command is tried on a copy.
+        let mut copy = self.clone();
+        let mut commands: Vec<Command> = self.keys().map(|(key, _)| check(key)).collect();
+        let at = LogPosition { log_index: 0, item: 0 };
+        commands.retain(|command| matches!(copy.apply(at, command), Verdict::Changed { .. }));
+        commands
     }
 
     /// The leader checks this before it proposes a lift.
     ///
     /// # Errors
-    /// If older rules would accept an unsafe lift. And if the lift would only be stored, although its success would
-    /// mislead a script: it names its cluster, or waits only for signers that have enrolled already.
+    /// If the quarantine has old rules, which accept unsafe lifts. And if the lift would only be stored, although its
+    /// success would mislead a script: it names its cluster, or waits only for signers that have enrolled already.
     pub fn check_lift(&self, command: &Command, names_cluster: bool) -> Result<(), Denial> {
-        let (Some(record), Action::LiftQuarantine { lost_signers, .. }) =
-            (self.key(command.key), &command.action)
-        else {
+        let Some(record) = self.key(command.key).filter(|record| is_quarantined(record)) else {
             return Ok(());
         };
+        if !matches!(command.action, Action::LiftQuarantine { .. }) {
+            return Ok(());
+        }
         self.check_cluster(command)?;
 
-        let (refusal, enrolled) = match (&self.facts, &self.evidence) {
-            (Some(facts), _) => (facts.preview_lift(command, record), &facts.enrolled),
-            (None, Some(evidence)) => {
-                evidence.check_statement(command.key, record, lost_signers)?;
-                (self.legacy_why_lift_waits(command), &evidence.finished)
-            }
-            (None, None) => return Ok(()),
+        let Some(facts) = &self.facts else {
+            return Err(Denial::RulesTooOld { current: self.rules(), needed: RULES_NEWEST });
         };
-        let Some(Denial::ReportsMissing { name, signers }) = refusal else { return Ok(()) };
-        if names_cluster || signers.iter().all(|signer| enrolled.contains(signer)) {
+        let Some(Denial::ReportsMissing { name, signers }) = facts.preview_lift(command, record) else {
+            return Ok(());
+        };
+        if names_cluster || signers.iter().all(|signer| facts.enrolled.contains(signer)) {
             return Err(Denial::ReportsMissing { name, signers });
         }
         Ok(())
     }
 
-    /// The first step of each restore, and the only one under rule version 6. Every key that is not retired is
-    /// quarantined and has no holder. All heights of its window are excluded. Watermarks stay or rise: later commands
-    /// import the claims that raise them.
+    /// The lease epoch of a key before its first lease. `None`: this cluster was not restored.
+    pub(super) fn first_epoch(&self) -> Option<Epoch> {
+        self.continued.map(|continued| continued.first_epoch)
+    }
+
+    /// The first step of a restore. Every key that is not retired is quarantined and has no holder. All heights of its
+    /// window are excluded. Watermarks stay or rise: later commands import the claims that raise them.
     ///
     /// # Panics
     /// When it is the same cluster: commands of its old signers would stay valid.
-    pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
+    pub(super) fn quarantined_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
         assert!(cluster != self.cluster, "a restored cluster is another cluster");
         let mut restored = self.clone();
         restored.cluster = cluster;
-        restored.settings.raise_rules(self.rules().max(RULES_WITH_OLD_CLUSTER));
         let first_epoch = self.first_epoch_of(cluster);
         restored.continued = Some(Continued { cluster: self.cluster, first_epoch });
         restored.removed.values_mut().for_each(|trace| trace.epoch = first_epoch);
@@ -138,7 +143,7 @@ impl Book {
             record.epoch = first_epoch;
             // What was approved since the backup is not known.
             record.unused = None;
-            record.old_history = record.old_history.and_then(OldHistory::after_restore);
+            record.old_history = None;
             record.version = record.version.saturating_add(1);
             record.state = match &record.state {
                 retired @ KeyState::Retired { .. } => retired.clone(),
@@ -159,33 +164,10 @@ impl Book {
     fn first_epoch_of(&self, restored: ClusterId) -> Epoch {
         let of_keys = self.keys.values().map(|record| record.epoch);
         let of_removed = self.removed.values().map(|trace| trace.epoch);
-        let of_cluster = self.continued.map(|continued| continued.first_epoch);
-        let newest = of_keys.chain(of_removed).chain(of_cluster).max().unwrap_or(Epoch::NONE);
+        let newest = of_keys.chain(of_removed).chain(self.first_epoch()).max().unwrap_or(Epoch::NONE);
         let ClusterId([random, ..]) = restored;
         let steps = newest.0 / Epoch::OF_A_CLUSTER + 1 + u64::from(random);
         Epoch(steps.saturating_mul(Epoch::OF_A_CLUSTER))
-    }
-
-    /// R39: in a restored cluster, a new key starts quarantined, unless the sender states that it never was in the old
-    /// cluster. The old cluster may have had this key, and may have signed with it.
-    pub(super) fn continue_old_cluster(
-        &mut self,
-        key: KeyId,
-        add: &AddKey,
-        record: &mut KeyRecord,
-    ) -> Result<(), Denial> {
-        let Some(Continued { first_epoch, .. }) = self.continued else { return Ok(()) };
-        record.epoch = first_epoch;
-        let open = self.open_history(key);
-        if let Some(facts) = &mut self.facts {
-            return facts.add(key, add, open, record);
-        }
-
-        record.old_history = Some(add.old_cluster.map_or(OldHistory::Missing, |_| OldHistory::Stated));
-        if !matches!(add.old_cluster, Some(OldCluster::Never | OldCluster::NeverNamed)) {
-            record.state = quarantined(ADDED_LATER);
-        }
-        self.evidence.as_mut().map_or(Ok(()), |evidence| evidence.add(key, add, record))
     }
 }
 
@@ -195,11 +177,11 @@ pub(crate) fn quarantined(why: &'static str) -> KeyState {
     KeyState::Quarantined { reason, frozen: None }
 }
 
-pub(super) fn is_quarantined(record: &KeyRecord) -> bool {
+pub(crate) fn is_quarantined(record: &KeyRecord) -> bool {
     record.state.name() == StateName::Quarantined
 }
 
-pub(super) fn verdict(is_news: bool, record: Option<&KeyRecord>) -> Verdict {
+pub(crate) fn verdict(is_news: bool, record: Option<&KeyRecord>) -> Verdict {
     let (epoch, version) = record.map_or((Epoch::NONE, 0), |record| (record.epoch, record.version));
     if is_news {
         Verdict::Changed { version }

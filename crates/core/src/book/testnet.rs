@@ -9,6 +9,7 @@ use crate::command::AddKey;
 use crate::denial::Denial;
 use crate::ids::KeyId;
 use crate::key::{ChainIdentity, KeyRecord, PublicKey, StateName};
+use crate::old;
 use crate::text::KeyName;
 use core::num::NonZeroU32;
 
@@ -59,7 +60,7 @@ impl Book {
     fn has_seen(&self, key: KeyId) -> bool {
         self.keys.contains_key(&key)
             || self.removed.contains_key(&key)
-            || self.evidence.as_ref().is_some_and(|evidence| evidence.has_watermark(key))
+            || old::quarantine::has_watermark(self, key)
             || self
                 .facts
                 .as_ref()

@@ -3,7 +3,7 @@
 use super::quota::{Quota, RACES, REFUSALS, ROUTINE};
 use super::{
     Act, AlarmRecord, ChainRecord, DAY_MS, EpochClock, EpochNote, Event, Fact, HOUR_MS, Note, Outline, Page,
-    RULES_WITH_ACCOUNTS, Sheet, Stamp, UsedCertificate, ValidatorAccount, is_race,
+    Sheet, Stamp, UsedCertificate, ValidatorAccount, is_race,
 };
 use crate::witness::Standing;
 use crate::{Action, AuditChain, Book, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict};
@@ -188,7 +188,7 @@ impl TrailHead {
 
         let is_listed = match limit {
             None => true,
-            Some(_) if book.rules() >= RULES_WITH_ACCOUNTS && is_race(command, verdict) => {
+            Some(_) if !book.old_rules().lacks_accounts && is_race(command, verdict) => {
                 self.races.get_or_insert_default().admit(None, RACES, unix_ms)
             }
             Some(limit) => self.quotas.entry(verdict.rule()).or_default().admit(key, limit, unix_ms),
@@ -201,7 +201,7 @@ impl TrailHead {
         let (key, fact) = match note {
             Note::Blocks(key, blocks) => {
                 let chain = self.chains.entry(*key).or_default();
-                if book.rules() >= RULES_WITH_ACCOUNTS {
+                if !book.old_rules().lacks_accounts {
                     chain.open_account();
                 }
                 let full = blocks.iter().filter_map(|block| chain.add(*block));

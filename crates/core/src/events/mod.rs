@@ -26,10 +26,6 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use minicbor::{Decode, Encode};
 
-/// Each key has an [`Account`] or a [`ValidatorAccount`]. Every node can read [`Note::GapBlocks`], [`Note::Epoch`],
-/// [`crate::witness::Outcome::Unexplained`], and the standings of Ethereum.
-pub const RULES_WITH_ACCOUNTS: u32 = 9;
-
 pub const HOUR_MS: u64 = 3_600_000;
 pub const DAY_MS: u64 = 24 * HOUR_MS;
 

@@ -36,7 +36,7 @@ fn covers_key(machine: &Machine, unix_ms: u64) -> bool {
 fn an_announcement_needs_its_cluster_and_rule_version_9() {
     let add = command(&halt(), Step::Add);
     assert_eq!(under_rules(8).apply(&add).rule(), Rule::RulesInForce);
-    assert!(under_rules(8).state.book().check_readable(&add).is_err());
+    assert!(under_rules(8).apply(&add).is_denied());
     assert_eq!(
         under_rules(9).apply(&Command { cluster: ClusterId([9; 16]), ..add }).rule(),
         Rule::ClusterMatches

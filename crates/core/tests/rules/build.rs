@@ -1,5 +1,6 @@
 //! Short functions that create the values for the tests. They check nothing.
 
+use interlock_core::book::Sources;
 use interlock_core::cometbft::{CometbftClaim, CometbftIntent, Position, Step, Timestamp};
 use interlock_core::command::AddKey;
 use interlock_core::ethereum::EthereumClaim;
@@ -20,7 +21,29 @@ pub(crate) struct Machine {
 
 impl Machine {
     pub(crate) fn new() -> Self {
+        Self { state: State::genesis(CLUSTER).with_newest_rules(), next_index: 1 }
+    }
+
+    /// A log as the first release began it.
+    pub(crate) fn at_first_version() -> Self {
         Self { state: State::genesis(CLUSTER), next_index: 1 }
+    }
+
+    /// All guard nodes are lost. A new cluster continues this state, and the restore is given nothing.
+    pub(crate) fn restore(&mut self, cluster: ClusterId) {
+        self.state = self.state.restored(cluster, &reason("lost"), Sources::default());
+    }
+
+    /// Each signer enrolls a state directory that has none of the keys.
+    pub(crate) fn enroll_signers(&mut self) -> Vec<Command> {
+        let (cluster, mut commands) = (self.state.cluster(), Vec::new());
+        for signer in all_signers() {
+            let action = Action::Report { signer, claim: None, clusters: Vec::new() };
+            commands.push(Command { cluster, key: KeyId::of_cluster(cluster), action });
+        }
+        self.state.apply_batch(self.next_index, &commands);
+        self.next_index += 1;
+        commands
     }
 
     /// A machine with a CometBFT key. `holder(0, 1)` holds its lease with epoch 1.
@@ -31,11 +54,6 @@ impl Machine {
     /// A machine with one key. `holder(0, 1)` holds its lease with epoch 1.
     pub(crate) fn with(key: u8, claim: Claim, policy: Policy) -> Self {
         let mut machine = Self::new();
-        if policy.window_heights > 0 {
-            let raise = Action::RaiseRules { expected_rules: 1, rules: 2 };
-            let key = KeyId::of_cluster(CLUSTER);
-            machine.apply(&Command { cluster: CLUSTER, key, action: raise });
-        }
         let added = machine.apply(&AddKey { claim, ..add_key(key, policy) }.into_command(CLUSTER));
         assert!(!added.is_denied(), "{added:?}");
         let acquire = Action::Acquire { holder: holder(0, 1), expected_epoch: Epoch(0) };
@@ -81,6 +99,10 @@ pub(crate) fn reason(text: &str) -> Reason {
 
 pub(crate) fn signer(number: u8) -> SignerId {
     SignerId::parse(["alpha", "beta", "gamma"][usize::from(number)]).unwrap()
+}
+
+pub(crate) fn all_signers() -> Vec<SignerId> {
+    (0..3).map(signer).collect()
 }
 
 pub(crate) fn holder(signer_number: u8, incarnation: u8) -> Holder {

@@ -5,12 +5,12 @@ use crate::build::{add_key, holder, key_id, nothing_signed, reason};
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
-use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
+use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::generic::{GenericClaim, GenericIntent};
 use interlock_core::tezos::{LevelRound, TezosClaim};
 use interlock_core::{
     Action, Approval, Claim, ClusterId, Command, Digest, Epoch, Intent, KeyId, KeyRecord, KeyState, Policy,
-    Protocol, Rule, Watermark,
+    Rule, Watermark,
 };
 
 fn cometbft(floor_height: u64, signed: u64) -> Claim {
@@ -42,7 +42,7 @@ fn generic(floor_height: u64, newest: u64) -> Claim {
 }
 
 pub(crate) fn under_rules(rules: u32) -> Machine {
-    let mut machine = Machine::new();
+    let mut machine = Machine::at_first_version();
     for expected_rules in 1..rules {
         let action = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
         machine.apply(&Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
@@ -52,7 +52,8 @@ pub(crate) fn under_rules(rules: u32) -> Machine {
 
 fn restored() -> Machine {
     let mut machine = Machine::new();
-    machine.state = machine.state.restored_as(ClusterId([8; 16]), &reason("lost"));
+    machine.restore(ClusterId([8; 16]));
+    machine.enroll_signers();
     machine
 }
 
@@ -159,8 +160,9 @@ fn after_a_restore_only_a_later_duty_states_the_history_of_a_key() {
         (ETHEREUM, of_ethereum(900, (1, 3)), of_ethereum(70, (1, 4)), true),
         (TEZOS, tezos([5, 0, 0, 9]), tezos([8, 20, 20, 0]), false),
         (TEZOS, tezos([9, 0, 0, 0]), tezos([0, 20, 0, 9]), false),
-        (TEZOS, tezos([5, 20, 0, 9]), tezos([0, 0, 0, 10]), true),
-        (TEZOS, tezos([5, 20, 0, 9]), tezos([10, 0, 0, 0]), true),
+        (TEZOS, tezos([5, 20, 0, 9]), tezos([0, 0, 0, 20]), false),
+        (TEZOS, tezos([5, 20, 0, 9]), tezos([0, 0, 0, 21]), true),
+        (TEZOS, tezos([5, 20, 0, 9]), tezos([21, 0, 0, 0]), true),
         (GENERIC, generic(5, 9), generic(8, 9), false),
         (GENERIC, generic(5, 9), generic(10, 9), true),
     ] {
@@ -257,9 +259,9 @@ fn a_record_has_only_the_marks_that_its_rule_version_knows() {
     }
 }
 
-/// A node of an older release stops at such a command. So it is proposed only when all nodes know its rule version.
+/// If a replay refused a command that an older release accepted, this node would diverge.
 #[test]
-fn a_command_enters_the_log_only_under_rules_that_know_all_its_fields() {
+fn a_command_is_known_from_the_rule_version_that_added_its_fields() {
     let (plain, why) = (Policy::default(), || reason("why"));
     let (shared, identity) =
         (Policy { shared: true, ..plain }, Policy { lease_ttl_ms: Some(8_000), ..plain });
@@ -286,8 +288,8 @@ fn a_command_enters_the_log_only_under_rules_that_know_all_its_fields() {
         (lifting(true), 6),
     ] {
         let command = Command { cluster: CLUSTER, key: key_id(GENERIC), action };
-        let first = (1..=RULES_NEWEST)
-            .find(|rules| under_rules(*rules).state.book().check_readable(&command).is_ok());
+        let first =
+            (1..=RULES_NEWEST).find(|rules| under_rules(*rules).apply(&command).rule() != Rule::RulesInForce);
         assert_eq!(first, Some(needed), "{command:?}");
     }
 }
@@ -304,23 +306,6 @@ fn the_answer_for_a_shared_key_is_foreseen_without_its_former_lease() {
         reason: reason(""),
     });
     let intent = Intent::Generic(GenericIntent { position: [5, 0, 0], payload: Digest([1; 32]) });
-    let foreseen =
-        record(&machine, GENERIC).foresee((CLUSTER, RULES_NEWEST), key_id(GENERIC), &holder(1, 1), &intent);
+    let foreseen = record(&machine, GENERIC).foresee(CLUSTER, key_id(GENERIC), &holder(1, 1), &intent);
     assert_eq!(foreseen.now, Ok(Approval::Fresh));
-}
-
-/// On Gnosis, an epoch has 16 slots. Only rule version 6 allows for that.
-#[test]
-fn an_answer_is_foreseen_under_the_rules_in_force() {
-    let claim = Claim::Ethereum(ethereum(Some(27_200_000), None));
-    let machine = Machine::with(ETHEREUM, claim, Policy::of(Protocol::Ethereum));
-    let (source_epoch, target_epoch, signing_root) = (1_699_999, 1_700_000, Digest([1; 32]));
-    let intent = Intent::Ethereum(EthereumIntent::Attestation { source_epoch, target_epoch, signing_root });
-    for (rules, expected) in [(5, Err(Rule::JumpBounded)), (6, Ok(Approval::Fresh))] {
-        let foreseen =
-            record(&machine, ETHEREUM).foresee((CLUSTER, rules), key_id(ETHEREUM), &holder(0, 1), &intent);
-        let found = [foreseen.now, foreseen.by_record].map(|answer| answer.map_err(|denial| denial.rule()));
-        assert_eq!(found, [expected; 2]);
-    }
-    assert_eq!(Policy::of(Protocol::Ethereum).max_jump_heights, 262_144);
 }

@@ -3,7 +3,7 @@
 use crate::build::{CLUSTER, COMETBFT, key_id, reason, signer};
 use crate::claims::under_rules;
 use interlock_core::book::RULES_NEWEST;
-use interlock_core::{Action, ClusterId, Command, Grounds, KeyId};
+use interlock_core::{Action, ClusterId, Command, KeyId};
 
 /// A node stops at a command that it does not understand. So a command that every release refuses must not count.
 #[test]
@@ -19,15 +19,6 @@ fn only_a_valid_raise_beyond_the_newest_rules_is_not_understood() {
     ] {
         let command = Command { cluster, key, action: Action::RaiseRules { expected_rules, rules } };
         assert_eq!(machine.state.book().understands(&command).is_ok(), is_understood, "{command:?}");
-    }
-}
-
-/// Without its grounds, an automatic failover would ignore a pause of automation.
-#[test]
-fn a_failover_has_grounds_from_rule_version_3_on() {
-    for rules in 1..=RULES_NEWEST {
-        let grounds = under_rules(rules).state.book().settings().grounds(Grounds::Automatic);
-        assert_eq!(grounds.is_some(), rules >= 3, "rule version {rules}");
     }
 }
 

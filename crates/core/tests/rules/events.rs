@@ -1,6 +1,6 @@
 //! The event trail loses nothing, stays small in a flood, and takes any numbers.
 
-use interlock_core::book::Findings;
+use interlock_core::book::Sources;
 use interlock_core::events::{Act, Event, Fact, HOUR_MS, Note, Page, Stamp};
 use interlock_core::witness::{Block, Outcome};
 use interlock_core::{Action, ClusterId, Command, KeyId, Reason, State};
@@ -61,8 +61,7 @@ fn a_flood_of_refusals_is_counted_exactly_and_pushes_out_no_act() {
 #[test]
 fn a_restore_stands_before_all_that_the_new_cluster_did() {
     let (cluster, reason) = (ClusterId([2; 16]), Reason::lossy("flood"));
-    let state =
-        State::genesis(CLUSTER).restored_with(cluster, &reason, Findings { rules: 8, ..Findings::default() });
+    let state = State::genesis(CLUSTER).restored(cluster, &reason, Sources::default());
     let mut node = Node { state, ..Node::new() };
     let command = Command { cluster, key: KeyId([1; 32]), action: Action::CheckHistory };
     node.apply(HOUR_MS, vec![Note::Act(Act::Backup, reason)], &[command]);

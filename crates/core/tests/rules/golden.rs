@@ -6,7 +6,7 @@
 
 use crate::build::{CLUSTER, COMETBFT, ETHEREUM, GENERIC, Machine, TEZOS};
 use crate::build::{add_key, chain, holder, intent, key_id, nothing_signed, reason, signer};
-use interlock_core::book::{Findings, RULES_NEWEST, Scope, Sources, Statement};
+use interlock_core::book::{RULES_NEWEST, Scope, Sources, Statement};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::EthereumIntent;
@@ -14,8 +14,7 @@ use interlock_core::generic::GenericIntent;
 use interlock_core::state::{STATE_FORMAT, StateError};
 use interlock_core::tezos::{Kind, TezosIntent};
 use interlock_core::{
-    Action, Claim, ClusterId, Command, Digest, Epoch, Grounds, Intent, KeyId, LogPosition, Policy, State,
-    Verdict, tezos,
+    Action, Claim, ClusterId, Command, Digest, Epoch, Grounds, Intent, KeyId, Policy, State, Verdict, tezos,
 };
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -25,7 +24,7 @@ const RESTORED: ClusterId = ClusterId([8; 16]);
 
 /// Every kind of key, position and key state that rule version 1 knows.
 fn rules_1() -> Machine {
-    let mut machine = Machine::new();
+    let mut machine = Machine::at_first_version();
     for key in 0..8 {
         let claim = if key == 4 { Claim::Cometbft(CometbftClaim::floor(99)) } else { nothing_signed(key) };
         let add = AddKey { claim, ..add_key(key, Policy::default()) };
@@ -139,89 +138,8 @@ fn rules_5() -> Machine {
     machine
 }
 
-/// Adds what is new in rule version 6: keys added after a restore, with and without a statement about the old cluster.
-fn rules_6() -> State {
-    let mut machine = rules_5();
-    about_the_cluster(&mut machine, Action::RaiseRules { expected_rules: 5, rules: 6 });
-    let mut state = machine.state.restored_as(RESTORED, &reason("all nodes lost"));
-    for (key, old_cluster) in [(14, None), (15, Some(OldCluster::Never))] {
-        let add = AddKey { old_cluster, ..add_key(key, Policy::default()) };
-        let at = LogPosition { log_index: key.into(), item: 0 };
-        accepted(state.apply(at, &add.into_command(RESTORED)));
-    }
-    state
-}
-
-/// Adds what is new in rule version 7: the evidence of a restore, and each kind of report.
-fn rules_7() -> State {
-    let position = Position { height: 900, round: 0, step: Step::Prevote };
-    let signed = Some(ClaimedMessage { pending: Some(Digest([5; 32])), ..ClaimedMessage::at(position) });
-    let claim = || Claim::Cometbft(CometbftClaim { floor_height: 800, signed });
-    let findings = Findings {
-        unknown_keys: [(key_id(16), claim())].into(),
-        chains: vec![(chain(COMETBFT), Claim::Cometbft(CometbftClaim::floor(700)))],
-        watermarks: vec![(key_id(16), signer(0))],
-        ..Findings::default()
-    };
-    let cluster = ClusterId([9; 16]);
-    let mut state = rules_6().restored_with(cluster, &reason("lost again"), findings);
-    let report = |key, by, claim| Command {
-        cluster,
-        key,
-        action: Action::Report { signer: signer(by), claim, clusters: Vec::new() },
-    };
-    let commands = [
-        report(key_id(COMETBFT), 0, Some(claim())),
-        report(key_id(COMETBFT), 1, None),
-        report(key_id(20), 0, Some(claim())),
-        report(KeyId::of_cluster(cluster), 0, None),
-        AddKey { old_cluster: Some(OldCluster::Never), ..add_key(24, Policy::default()) }
-            .into_command(cluster),
-    ];
-    state.apply_batch(2, &commands).into_iter().for_each(accepted);
-    state
-}
-
-/// Adds what is new in rule version 8: unconfirmed jumps, a discarded one, a stored lift, ancestors and a report.
-fn rules_8() -> State {
-    let far = |height| Claim::Cometbft(CometbftClaim::floor(height));
-    let mut findings = Findings { rules: 8, ..Findings::default() };
-    findings.jumps.add_key(key_id(24), far(80_000));
-    findings.jumps.add_chain(chain(COMETBFT), far(90_000));
-    let cluster = ClusterId([10; 16]);
-    let mut state = rules_7().restored_with(cluster, &reason("lost once more"), findings);
-
-    let report = Action::Report { signer: signer(0), claim: Some(far(95_000)), clusters: vec![RESTORED] };
-    let discard = Action::DiscardJump { expected_version: 2, reason: reason("typo") };
-    let lift = Action::LiftQuarantine {
-        expected_version: 1,
-        attestation: reason("fenced"),
-        never_in_old_cluster: false,
-        lost_signers: Vec::new(),
-    };
-    let add = |key, height| {
-        AddKey {
-            old_cluster: Some(OldCluster::Covered),
-            claim: far(height),
-            ..add_key(key, Policy::default())
-        }
-        .into_command(cluster)
-    };
-    let commands = [
-        Command { cluster, key: key_id(24), action: discard },
-        add(28, 5),
-        add(32, 90_000),
-        Command { cluster, key: key_id(32), action: lift },
-        Command { cluster, key: key_id(COMETBFT), action: report },
-        Command { cluster, key: key_id(32), action: Action::CheckHistory },
-    ];
-    state.apply_batch(2, &commands).into_iter().for_each(accepted);
-    state
-}
-
-/// Adds what is new in rule version 9: the evidence of older restores as facts, statements, a sibling, an added key
-/// and a primary.
-fn rules_9() -> State {
+/// Adds what is new in rule version 10, to a cluster that release 0.3.0 restored: its quarantines are converted.
+fn rules_10() -> State {
     let floor = |height| Claim::Cometbft(CometbftClaim::floor(height));
     let statement = |scope| Statement { claim: floor(96_000), scope, is_confirmed: true };
     let history =
@@ -232,7 +150,7 @@ fn rules_9() -> State {
         chains: vec![(chain(COMETBFT), statement(Scope::Chain))],
     };
     let cluster = ClusterId([11; 16]);
-    let mut state = rules_8().restored(cluster, &reason("lost"), sources);
+    let mut state = decoded("state-rules-8").restored(cluster, &reason("lost"), sources);
 
     let report = |key, claim| Command {
         cluster,
@@ -351,24 +269,17 @@ fn a_state_of_rules_5_is_read_and_written_as_it_was() {
     golden("state-rules-5", &rules_5().state);
 }
 
+/// These states are of restored clusters. `replay.rs` applies commands to such states.
 #[test]
-fn a_state_of_rules_6_is_read_and_written_as_it_was() {
-    golden("state-rules-6", &rules_6());
+fn states_of_rules_6_to_9_are_read_and_written_as_they_were() {
+    for version in 6..=9 {
+        assert_eq!(decoded(&format!("state-rules-{version}")).rule_version(), version);
+    }
 }
 
 #[test]
-fn a_state_of_rules_7_is_read_and_written_as_it_was() {
-    golden("state-rules-7", &rules_7());
-}
-
-#[test]
-fn a_state_of_rules_8_is_read_and_written_as_it_was() {
-    golden("state-rules-8", &rules_8());
-}
-
-#[test]
-fn a_state_of_rules_9_is_read_and_written_as_it_was() {
-    golden("state-rules-9", &rules_9());
+fn a_state_of_rules_10_is_read_and_written_as_it_was() {
+    golden("state-rules-10", &rules_10());
 }
 
 /// Releases before rule version 6 restored in another way. Such a cluster must continue unchanged.

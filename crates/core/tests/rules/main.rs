@@ -20,7 +20,7 @@ mod outages;
 mod primary;
 mod properties;
 mod regressions;
-mod reports;
+mod replay;
 mod split;
 mod steps;
 mod testnet;

@@ -3,7 +3,7 @@
 use crate::build::{CLUSTER, COMETBFT, Machine, holder, intent, key_id};
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::events::Stamp;
-use interlock_core::{Action, Command, Epoch, Intent, KeyId, Policy, State, Verdict, Windows};
+use interlock_core::{Action, Command, Epoch, Intent, Policy, State, Verdict, Windows};
 use proptest::prelude::*;
 
 const LIMIT: u64 = 10_000;
@@ -18,12 +18,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new(policy: Policy, rules: u32) -> Self {
-        let mut machine = Machine::holding(0, policy);
-        for rules in machine.state.rule_version() + 1..=rules {
-            let action = Action::RaiseRules { expected_rules: rules - 1, rules };
-            machine.apply(&Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
-        }
+    fn new(policy: Policy) -> Self {
+        let machine = Machine::holding(0, policy);
         let windows =
             (policy.window_heights > 0).then(|| Windows::new(CLUSTER, key_id(COMETBFT), holder(0, 1)));
         Self { log_index: 100, replica: machine.state.clone(), leader: machine.state, windows }
@@ -74,9 +70,8 @@ proptest! {
         halt_ms in prop_oneof![Just(0), 0..100_000_000_u64],
         window_heights in prop_oneof![Just(0), Just(4)],
         max_jump_heights in prop_oneof![3 => Just(LIMIT), 1 => 300..3 * LIMIT],
-        rules in prop_oneof![3 => Just(9), 1 => Just(8)],
     ) {
-        let mut cluster = Cluster::new(Policy { window_heights, max_jump_heights, ..Policy::default() }, rules);
+        let mut cluster = Cluster::new(Policy { window_heights, max_jump_heights, ..Policy::default() });
         let mut last = 0;
         for step in steps {
             last += step;
@@ -90,7 +85,7 @@ proptest! {
         let now = height * block_ms + halt_ms;
         let signs = |height, now, seen_height| cluster.clone().signs(height, now, seen_height);
 
-        let is_fixed = rules < 9 || max_jump_heights != LIMIT;
+        let is_fixed = max_jump_heights != LIMIT;
         let passes = !is_fixed || missed <= max_jump_heights;
         prop_assert_eq!(signs(height, now, None), passes, "by the time");
         prop_assert_eq!(signs(height, 0, Some(height - 1)), passes, "by another node, with a wrong clock");

@@ -36,11 +36,8 @@ fn set_primary(machine: &mut Machine, number: Option<u8>) -> Rule {
 }
 
 /// Signer 0 of three has the lease.
-fn under(newest: u32) -> Machine {
+fn with_three_signers() -> Machine {
     let mut machine = Machine::holding(10, Policy::default());
-    for rules in machine.state.rule_version() + 1..=newest {
-        change_cluster(&mut machine, Action::RaiseRules { expected_rules: rules - 1, rules });
-    }
     set_signers(&mut machine, 3);
     machine
 }
@@ -53,10 +50,8 @@ fn is_suspended_after_move(machine: &mut Machine, to: u8, grounds: Option<Ground
 }
 
 #[test]
-fn a_primary_needs_rule_version_9_and_is_always_registered() {
-    assert_eq!(set_primary(&mut under(8), Some(2)).number(), 41);
-
-    let mut machine = under(9);
+fn a_primary_is_always_registered() {
+    let mut machine = with_three_signers();
     assert_eq!(set_primary(&mut machine, Some(2)), Rule::KeyChanged);
     let stale = Action::SetPrimary {
         expected_version: record(&machine).version - 1,
@@ -72,7 +67,7 @@ fn a_primary_needs_rule_version_9_and_is_always_registered() {
 
 #[test]
 fn only_the_choice_of_an_operator_suspends_a_primary() {
-    let mut machine = under(9);
+    let mut machine = with_three_signers();
     set_primary(&mut machine, Some(2));
     let automatic = || Some(Grounds::Automatic);
     for (to, grounds, expected) in
@@ -89,7 +84,7 @@ fn only_the_choice_of_an_operator_suspends_a_primary() {
 fn maintenance_of_the_holder_or_the_primary_suspends_nothing_even_if_the_lease_was_returned() {
     for is_returned in [false, true] {
         for (number, expected) in [(0, false), (2, false), (1, true)] {
-            let mut machine = under(9);
+            let mut machine = with_three_signers();
             set_primary(&mut machine, Some(2));
             let (signer, reason) = (signer(number), reason(""));
             change_cluster(

@@ -3,7 +3,7 @@
 
 use crate::build::{COMETBFT, ETHEREUM, STEPS, TEZOS};
 use crate::build::{add_key, chain, holder, intent, key_id, nothing_signed, reason, signer};
-use interlock_core::book::{RULES_NEWEST, RULES_WITH_SEEN_REMOVALS};
+use interlock_core::book::RULES_NEWEST;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Content, Position};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
@@ -386,7 +386,7 @@ fn add(key: u8, message: &Message, flaw: u8, mut policy: Policy) -> AddKey {
 
 /// The removal that an `AddKey` names, if the rules in force know it, or by mistake.
 fn seen_removal(state: &State, add: &AddKey, flaw: u8, behind: i8) -> Option<u64> {
-    let is_known = state.rule_version() >= RULES_WITH_SEEN_REMOVALS || flaw == 6;
+    let is_known = state.rule_version() >= 5 || flaw == 6;
     let removed = state.book().removed_version(KeyId::of(&add.chain, &add.public_key));
     removed.filter(|_| is_known).map(|version| guess(version, behind))
 }

@@ -1,7 +1,7 @@
 //! R30 for test networks: whatever operators add, retire, remove and restore, only runs sign a height again.
 
 use crate::build::{COMETBFT, Machine, add_key, holder, intent, reason, signer};
-use interlock_core::book::{Findings, RULES_NEWEST, Sources};
+use interlock_core::book::{RULES_NEWEST, Sources};
 use interlock_core::cometbft::{CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
@@ -66,13 +66,11 @@ struct World {
     is_told: bool,
     is_told_in_backup: bool,
     restores: u8,
-    /// So many of the first restores are those of an older release.
-    legacy_restores: u8,
 }
 
 impl World {
     fn with_rules(newest: u32) -> Self {
-        let mut machine = Machine::new();
+        let mut machine = Machine::at_first_version();
         let cluster = machine.state.cluster();
         for rules in 2..=newest {
             let action = Action::RaiseRules { expected_rules: rules - 1, rules };
@@ -86,7 +84,6 @@ impl World {
             is_told: false,
             is_told_in_backup: false,
             restores: 0,
-            legacy_restores: 0,
         }
     }
 
@@ -139,22 +136,10 @@ impl World {
                     self.signed.iter().filter(|run| has_sources && self.backup.key(id(**run)).is_none());
                 self.restores += 1;
                 let cluster = ClusterId([100 + self.restores; 16]);
-                self.machine.state = if self.restores <= self.legacy_restores {
-                    let unknown_keys = sources.map(|run| (id(*run), claim.clone())).collect();
-                    self.backup.restored_with(
-                        cluster,
-                        &reason("lost"),
-                        Findings { unknown_keys, ..Findings::default() },
-                    )
-                } else {
-                    let history = LocalHistory { claim, clusters: Vec::new() };
-                    let watermarks = sources.map(|run| (id(*run), vec![(None, history.clone())])).collect();
-                    self.backup.restored(
-                        cluster,
-                        &reason("lost"),
-                        Sources { watermarks, ..Sources::default() },
-                    )
-                };
+                let history = LocalHistory { claim, clusters: Vec::new() };
+                let watermarks = sources.map(|run| (id(*run), vec![(None, history.clone())])).collect();
+                let sources = Sources { watermarks, ..Sources::default() };
+                self.machine.state = self.backup.restored(cluster, &reason("lost"), sources);
                 self.is_told = self.is_told_in_backup || (has_sources && self.signed.contains(&0));
             }
             Event::Report if self.restores == 0 => {}
@@ -199,9 +184,8 @@ proptest! {
     #[test]
     fn a_key_that_was_added_without_a_run_never_signs_in_one(
         events in prop::collection::vec((event(), prop::bool::weighted(0.7)), 1..30),
-        legacy_restores in 0..3_u8,
     ) {
-        let mut world = World { legacy_restores, ..World::with_rules(RULES_NEWEST) };
+        let mut world = World::with_rules(RULES_NEWEST);
         for (event, is_asked) in events {
             world.play(event);
             let signing: Vec<u32> = (0..RUNS).filter(|run| is_asked && world.sign(*run)).collect();
@@ -244,6 +228,5 @@ fn released_rules_have_no_runs_and_no_log_entry_of_one() {
     let mut world = World::with_rules(6);
     let command = AddKey { old_cluster: None, ..new_key(1) }.into_command(world.machine.state.cluster());
     let too_old = Denial::RulesTooOld { current: 6, needed: 7 };
-    assert_eq!(world.machine.state.book().check_readable(&command), Err(too_old.clone()));
     assert_eq!(world.machine.apply(&command), Verdict::Denied(too_old));
 }

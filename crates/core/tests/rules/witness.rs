@@ -8,7 +8,7 @@ use crate::build::{
     CLUSTER, COMETBFT, ETHEREUM, Machine, add_key, holder, intent, key_id, nothing_signed, reason, signer,
 };
 use crate::properties::seed;
-use interlock_core::book::{Findings, RULES_NEWEST};
+use interlock_core::book::{RULES_NEWEST, Scope, Sources, Statement};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Content, Position, Step, Timestamp};
 use interlock_core::command::AddKey;
 use interlock_core::ethereum::EthereumIntent;
@@ -196,7 +196,13 @@ impl World {
 
     fn restore(&mut self) {
         let cluster = ClusterId([self.machine.state.cluster().0[0] + 1; 16]);
-        self.machine.state = self.backup.restored_with(cluster, &reason("lost"), Findings::default());
+        let mut sources = Sources::default();
+        if self.mistake == Mistake::HistoryTooLow {
+            let statement =
+                Statement { claim: nothing_signed(COMETBFT), scope: Scope::Key, is_confirmed: true };
+            sources.statements.push((key_id(COMETBFT), statement));
+        }
+        self.machine.state = self.backup.restored(cluster, &reason("lost"), sources);
         (self.judge, self.unfollowed) = (None, VecDeque::new());
         self.new_process();
         self.check();
@@ -380,7 +386,8 @@ fn an_ethereum_key_was_idle_only_after_its_newest_approval() {
     assert_eq!(idle(&machine.state), [false, true, true]);
     machine.ask_key(ETHEREUM, Intent::Ethereum(EthereumIntent::Block { slot: 64, signing_root }));
     assert_eq!(idle(&machine.state), [false, false, true]);
-    assert_eq!(idle(&machine.state.restored_as(ClusterId([1; 16]), &reason("lost"))), [false; 3]);
+    machine.restore(ClusterId([1; 16]));
+    assert_eq!(idle(&machine.state), [false; 3]);
 }
 
 #[test]

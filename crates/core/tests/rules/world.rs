@@ -1,15 +1,14 @@
 //! A cluster and its signer processes next to the oracle, with the checks after each step.
 
-use crate::build::{CLUSTER, Machine, holder, key_id, reason};
+use crate::build::{CLUSTER, Machine, all_signers, holder, key_id, reason};
 use crate::conflict::{Signed, sign};
 use crate::oracle::Oracle;
 use crate::steps::{GiveBack, Message, Step, Verb, Who, command};
-use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
+use interlock_core::book::Sources;
 use interlock_core::cometbft::{CometbftClaim, CometbftRecord, LastApproved, Position, Step as VoteStep};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumRecord};
 use interlock_core::generic::{GenericClaim, GenericMark, GenericRecord};
-use interlock_core::key::OldHistory;
 use interlock_core::tezos::{LevelRound, TezosClaim, TezosMark, TezosRecord};
 use interlock_core::{
     Action, Claim, ClusterId, Command, Epoch, Holder, KeyId, KeyRecord, Position as SignedAt, Rule, State,
@@ -42,7 +41,7 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new() -> Self {
         Self {
-            machine: Machine::new(),
+            machine: Machine::at_first_version(),
             replica: State::genesis(CLUSTER),
             oracle: Oracle::new(),
             done: Vec::new(),
@@ -101,13 +100,15 @@ impl World {
         let known = self.backup.take().unwrap_or_else(|| (lost.clone(), self.oracle.clone()));
         let ClusterId([number, ..]) = lost.cluster();
         let (cluster, reason) = (ClusterId([number + 1; 16]), reason("lost"));
-        let state = known.0.restored_as(cluster, &reason);
+        let state = known.0.restored(cluster, &reason, Sources::default());
         for (key, record) in state.keys() {
             let newest = lost.key(key).map_or(Epoch::NONE, |record| record.epoch);
             assert!(record.epoch > newest, "S3: no lease epoch comes again");
         }
         (self.machine.state, self.replica, self.oracle) =
             (state.clone(), state, known.1.restored(cluster, &reason));
+        let log_index = self.machine.at().log_index;
+        self.replica.apply_batch(log_index, &self.machine.enroll_signers());
         self.old_keys.extend(lost.keys().map(|(key, _)| key));
         (self.reserved, self.windows, self.kept) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
         for (key, signed) in self.signed.clone() {
@@ -130,7 +131,7 @@ impl World {
     fn honest(&self, mut command: Command) -> Command {
         let was_there = self.old_keys.contains(&command.key);
         let record = self.machine.state.key(command.key);
-        let is_missing = record.and_then(|record| record.old_history).is_some_and(OldHistory::is_missing);
+        let is_late = record.is_some_and(|record| record.old_history.is_some());
         match &mut command.action {
             Action::AddKey(AddKey { old_cluster, claim, .. }) if was_there => match old_cluster {
                 Some(OldCluster::Covered) => {
@@ -138,8 +139,14 @@ impl World {
                 }
                 _ => *old_cluster = None,
             },
-            Action::LiftQuarantine { never_in_old_cluster, .. } => *never_in_old_cluster &= !was_there,
-            Action::Import { claim, .. } if is_missing => {
+            // The oracle knows no reports, so each signer is lost.
+            Action::LiftQuarantine { never_in_old_cluster, lost_signers, .. } => {
+                *never_in_old_cluster &= !was_there;
+                if self.machine.state.book().continues().is_some() {
+                    *lost_signers = all_signers();
+                }
+            }
+            Action::Import { claim, .. } if is_late && was_there => {
                 if let Some(signed) = self.signed.get(&command.key) {
                     *claim = claim_of(signed);
                 }
@@ -264,7 +271,7 @@ impl World {
         let command = self.done[number].clone();
         let state = &self.machine.state;
         let is_removed = matches!(command.action, Action::AddKey(_)) && state.key(command.key).is_none();
-        if is_removed && state.rule_version() < RULES_WITH_SEEN_REMOVALS {
+        if is_removed && state.rule_version() < 5 {
             return drop(self.apply(&command));
         }
         let before = self.machine.state.book().clone();

@@ -3,7 +3,6 @@
 //! same on a second replica.
 
 use super::world::World;
-use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::{Action, Command, LogPosition, Reserved, Rule, State, Verdict};
 
 fn says_changed(verdict: &Verdict) -> bool {
@@ -47,18 +46,12 @@ impl World {
         assert_eq!(State::from_bytes(&state.to_bytes()).unwrap(), state, "the state survives its encoding");
     }
 
-    /// A late copy of any command that took effect changes nothing. Exception: before rule version 5, a late `AddKey`
-    /// brings back a removed key with its old claim.
+    /// A late copy of any command that took effect changes nothing.
     pub(super) fn check_late_copies(&self) {
         let mut state = self.state.clone();
         let mut log_index = self.log.len() as u64 + 1;
         for (_, commands, verdicts) in &self.log {
             for (command, _) in commands.iter().zip(verdicts).filter(|(_, verdict)| says_changed(verdict)) {
-                let is_removed =
-                    matches!(command.action, Action::AddKey(_)) && state.key(command.key).is_none();
-                if is_removed && state.rule_version() < RULES_WITH_SEEN_REMOVALS {
-                    continue;
-                }
                 log_index += 1;
                 state.apply(LogPosition { log_index, item: 0 }, command);
                 assert_eq!(state.book(), self.state.book(), "a late copy of {command:?} must change nothing");

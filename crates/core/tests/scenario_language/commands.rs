@@ -22,6 +22,11 @@ impl World {
                     Action::RaiseRules { expected_rules: line.small("expected"), rules: line.small("to") };
                 Command { cluster, key: key.unwrap_or_else(|| KeyId::of_cluster(cluster)), action }
             }
+            "enroll" => {
+                let signer = signers(&line.word("a signer")).remove(0);
+                let action = Action::Report { signer, claim: None, clusters: Vec::new() };
+                Command { cluster, key: KeyId::of_cluster(cluster), action }
+            }
             "pause-all" | "resume-all" => {
                 let named = line.option("id-of").map(|name| self.names.key_called(&name));
                 let verb = verb.strip_suffix("-all").unwrap_or(verb);
@@ -147,7 +152,7 @@ impl World {
                     expected_version,
                     attestation,
                     never_in_old_cluster,
-                    lost_signers: Vec::new(),
+                    lost_signers: signers(&line.option("lost").unwrap_or_default()),
                 }
             }
             "import" => {

@@ -6,7 +6,9 @@ use super::messages::message;
 use super::names::{self, Names};
 use super::processes::Processes;
 use super::signatures::Signatures;
-use interlock_core::{Action, Command, Denial, Epoch, LogPosition, Reason, Rule, State, Verdict};
+use interlock_core::book::{Scope, Sources, Statement};
+use interlock_core::cometbft::CometbftClaim;
+use interlock_core::{Action, Claim, Command, Denial, Epoch, LogPosition, Reason, Rule, State, Verdict};
 use std::collections::BTreeMap;
 
 pub(crate) struct World {
@@ -38,7 +40,7 @@ pub(super) struct Queued {
 impl World {
     pub(crate) fn new() -> Self {
         let mut names = Names::default();
-        let state = State::genesis(names.cluster("home"));
+        let state = State::genesis(names.cluster("home")).with_newest_rules();
         Self {
             origin: state.clone(),
             processes: Processes::new(state.cluster()),
@@ -61,6 +63,7 @@ impl World {
         let mut line = Line::parse(text);
         let verb = line.word("a command");
         let came = match verb.as_str() {
+            "old-log" => vec![self.old_log()],
             "show" => vec![self.show(&mut line)],
             "window" => vec![self.window(&mut line)],
             "backup" => vec![self.backup(&mut line)],
@@ -130,6 +133,14 @@ impl World {
         }
     }
 
+    /// Begins again, as the log of the first release did.
+    fn old_log(&mut self) -> String {
+        assert!(self.log.is_empty(), "`old-log` must be the first command");
+        self.state = State::genesis(self.state.cluster());
+        self.origin = self.state.clone();
+        format!("rule version {}", self.state.rule_version())
+    }
+
     fn show(&mut self, line: &mut Line) -> String {
         let name = line.option("key").unwrap_or_else(|| "val".into());
         let key = self.names.key_called(&name);
@@ -180,16 +191,13 @@ impl World {
             None => self.state.clone(),
         };
         let cluster = self.names.cluster(&cluster_name);
-        let mut findings = interlock_core::book::Findings::default();
+        let mut sources = Sources::default();
         if let Some(height) = line.number_option("jump") {
-            let claim =
-                interlock_core::Claim::Cometbft(interlock_core::cometbft::CometbftClaim::floor(height));
-            from.keys().for_each(|(key, _)| findings.jumps.add_key(key, claim.clone()));
+            let claim = Claim::Cometbft(CometbftClaim::floor(height));
+            let statement = Statement { claim, scope: Scope::Key, is_confirmed: false };
+            sources.statements = from.keys().map(|(key, _)| (key, statement.clone())).collect();
         }
-        self.state = match line.option("reports") {
-            Some(_) => from.restored_with(cluster, &reason, findings),
-            None => from.restored_as(cluster, &reason),
-        };
+        self.state = from.restored(cluster, &reason, sources);
         self.origin = self.state.clone();
         self.log.clear();
         self.processes.pin(self.state.cluster());

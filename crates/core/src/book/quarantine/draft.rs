@@ -6,13 +6,13 @@
 use super::facts::{Answer, Facts, KeyFacts, Lift, SignerFacts};
 use super::rule::History;
 use crate::book::restored::is_quarantined;
-use crate::book::{RULES_WITH_FACTS, Settings};
 use crate::command::{Action, Command};
 use crate::denial::Denial;
 use crate::intent::Claim;
 use crate::key::KeyRecord;
 use crate::local_history::{LocalHistory, signed_duty};
 use crate::rule::Rule;
+use crate::rule_version::OldRules;
 use crate::text::SignerId;
 use crate::{invariant, operator};
 
@@ -96,7 +96,6 @@ impl Draft {
         cluster: &mut Facts,
         command: &Command,
         signer: &SignerId,
-        settings: &Settings,
     ) -> Result<(), Denial> {
         let known = self.facts.signers.get(signer).cloned().unwrap_or_default();
         if known.answer == Answer::Discarded {
@@ -118,8 +117,8 @@ impl Draft {
         }
         self.facts.note_report(signer, Some(&history));
 
-        let raised = raised_within_limit(&self.record, &history.claim, settings)?;
-        if !self.record.watermark.excludes(&history.claim, RULES_WITH_FACTS) {
+        let raised = raised_within_limit(&self.record, &history.claim)?;
+        if !self.record.watermark.excludes(&history.claim) {
             // S8 allows one signer of a running split key much less than R13.
             let is_limited = known.has_raised || (self.record.is_split() && was_lifted);
             match raised {
@@ -182,13 +181,9 @@ pub(super) fn reported_history(action: &Action) -> Option<LocalHistory> {
 }
 
 /// The record after an import of this claim. `None`: R13 forbids it.
-fn raised_within_limit(
-    record: &KeyRecord,
-    claim: &Claim,
-    settings: &Settings,
-) -> Result<Option<KeyRecord>, Denial> {
+fn raised_within_limit(record: &KeyRecord, claim: &Claim) -> Result<Option<KeyRecord>, Denial> {
     let mut raised = KeyRecord { unused: None, ..record.clone() };
-    match operator::import(&mut raised, record.version, claim, false, settings) {
+    match operator::import(&mut raised, record.version, claim, false, OldRules::none()) {
         Ok(_) => {}
         Err(denial) if denial.rule() == Rule::JumpBounded => return Ok(None),
         Err(denial) => return Err(denial),

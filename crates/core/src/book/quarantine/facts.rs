@@ -14,50 +14,50 @@ use minicbor::{Decode, Encode};
 pub(super) const SIBLINGS_MAX: usize = 64;
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub(in crate::book) struct Facts {
+pub(crate) struct Facts {
     /// The clusters whose state this one continues, oldest first.
     #[n(0)]
-    pub(in crate::book) ancestors: Vec<ClusterId>,
+    pub(crate) ancestors: Vec<ClusterId>,
     /// Other restores of an ancestor, according to local watermarks. This cluster replaces them too.
     #[n(1)]
-    pub(in crate::book) siblings: BTreeSet<ClusterId>,
+    pub(crate) siblings: BTreeSet<ClusterId>,
     /// Also for keys that this cluster does not have: they can be added later.
     #[n(2)]
-    pub(in crate::book) keys: BTreeMap<KeyId, KeyFacts>,
+    pub(crate) keys: BTreeMap<KeyId, KeyFacts>,
     #[n(3)]
-    pub(in crate::book) chains: BTreeMap<ChainIdentity, ChainFacts>,
+    pub(crate) chains: BTreeMap<ChainIdentity, ChainFacts>,
     /// Signers that have reported a whole state directory.
     #[n(4)]
-    pub(in crate::book) enrolled: BTreeSet<SignerId>,
+    pub(crate) enrolled: BTreeSet<SignerId>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub(in crate::book) struct ChainFacts {
+pub(crate) struct ChainFacts {
     /// Each key that is added to the chain gets a copy.
     #[n(0)]
-    pub(in crate::book) statements: Vec<Statement>,
+    pub(crate) statements: Vec<Statement>,
     /// The duty of the newest signature that each signer has reported, for any key.
     #[n(1)]
-    pub(super) signed: BTreeMap<SignerId, u64>,
+    pub(crate) signed: BTreeMap<SignerId, u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
-pub(in crate::book) struct KeyFacts {
+pub(crate) struct KeyFacts {
     #[n(0)]
-    pub(in crate::book) open: OpenHistory,
+    pub(crate) open: OpenHistory,
     /// The restored state or a local watermark has the key.
     #[n(1)]
-    pub(in crate::book) was_in_old_cluster: bool,
+    pub(crate) was_in_old_cluster: bool,
     /// The duty of its record when it was restored or added, or when a fact was last discarded.
     #[n(2)]
-    pub(super) start_duty: u64,
+    pub(crate) start_duty: u64,
     /// The local watermarks that restores were given. They raise the key without a confirmation.
     #[n(3)]
-    pub(in crate::book) sources: Option<Report>,
+    pub(crate) sources: Option<Report>,
     #[n(4)]
-    pub(in crate::book) signers: BTreeMap<SignerId, SignerFacts>,
+    pub(crate) signers: BTreeMap<SignerId, SignerFacts>,
     #[n(5)]
-    pub(in crate::book) statements: Vec<Statement>,
+    pub(crate) statements: Vec<Statement>,
     /// An operator has stated that the key never was in an old cluster.
     #[n(6)]
     pub(super) is_called_new: bool,
@@ -67,17 +67,17 @@ pub(in crate::book) struct KeyFacts {
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub(in crate::book) struct SignerFacts {
+pub(crate) struct SignerFacts {
     /// The key had this signer during a quarantine, or the restore was given its local watermark.
     #[n(0)]
-    pub(in crate::book) is_own: bool,
+    pub(crate) is_own: bool,
     #[n(1)]
     pub(super) answer: Answer,
     #[n(2)]
     pub(super) report: Option<Report>,
     /// What it reported to an ancestor. It may have signed since.
     #[n(3)]
-    pub(in crate::book) earlier_report: Option<Report>,
+    pub(crate) earlier_report: Option<Report>,
     /// Its report has raised the key, so its next one needs a confirmation (S8).
     #[n(4)]
     pub(super) has_raised: bool,
@@ -86,7 +86,7 @@ pub(in crate::book) struct SignerFacts {
 /// What is known about the state directory of a signer. Invariant: it only moves down this list.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
 #[cbor(index_only)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     #[default]
     #[n(0)]
     Awaited,
@@ -107,7 +107,7 @@ pub(super) enum Answer {
 /// From local watermarks: the key may have signed **at least** this. It says nothing about other signers.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 #[cbor(transparent)]
-pub(in crate::book) struct Report(#[n(0)] Box<Claim>);
+pub(crate) struct Report(#[n(0)] Box<Claim>);
 
 /// From an operator: **at most** this was signed.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
@@ -151,7 +151,7 @@ pub(super) enum Lift {
 }
 
 impl Report {
-    pub(in crate::book) fn add(known: &mut Option<Self>, claim: &Claim) {
+    pub(crate) fn add(known: &mut Option<Self>, claim: &Claim) {
         match known {
             Some(known) => known.0.join(claim),
             None => *known = Some(Self(Box::new(claim.clone()))),
@@ -178,7 +178,7 @@ impl Facts {
 }
 
 impl KeyFacts {
-    pub(in crate::book) fn new(open: OpenHistory) -> Self {
+    pub(crate) fn new(open: OpenHistory) -> Self {
         Self {
             open,
             was_in_old_cluster: false,
@@ -191,12 +191,12 @@ impl KeyFacts {
         }
     }
 
-    pub(in crate::book) fn signer(&mut self, signer: &SignerId) -> &mut SignerFacts {
+    pub(crate) fn signer(&mut self, signer: &SignerId) -> &mut SignerFacts {
         self.signers.entry(signer.clone()).or_default()
     }
 
     /// A signer that is removed later stays a signer here: it may have signed.
-    pub(super) fn note_signers(&mut self, record: &KeyRecord) {
+    pub(crate) fn note_signers(&mut self, record: &KeyRecord) {
         for signer in record.signers.iter() {
             self.signer(signer).is_own = true;
         }
@@ -215,7 +215,7 @@ impl KeyFacts {
         self.note_answer(signer, answer);
     }
 
-    pub(super) fn note_answer(&mut self, signer: &SignerId, answer: Answer) {
+    pub(crate) fn note_answer(&mut self, signer: &SignerId, answer: Answer) {
         let known = self.signer(signer);
         known.answer = known.answer.max(answer);
     }

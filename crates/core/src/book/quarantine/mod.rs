@@ -1,4 +1,4 @@
-//! The quarantines of a cluster that was restored under rule version 9 or later (R39).
+//! The quarantines of a cluster that was restored (R39).
 //!
 //! Commands only note facts. Then they ask `rule.rs` whether the key may sign. Each one works on a copy, so a
 //! refusal changes nothing.
@@ -8,12 +8,12 @@ mod facts;
 mod rule;
 mod sources;
 
-pub(super) use facts::{Facts, KeyFacts, Report};
+pub(crate) use facts::{Answer, Facts, KeyFacts, Report};
 pub use facts::{Scope, Statement};
 pub use sources::Sources;
 
 use super::restored::{WAITING_KEYS_MAX, is_quarantined, verdict};
-use super::{ADDED_LATER, Book, RULES_WITH_FACTS, quarantined};
+use super::{ADDED_LATER, Book, quarantined};
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
 use crate::ids::KeyId;
@@ -30,11 +30,11 @@ use rule::History;
 
 impl Book {
     /// Applies a report, a lift, a discard or a `CheckHistory`.
-    pub(super) fn decide_by_facts(&mut self, command: &Command) -> Result<Verdict, Denial> {
-        self.check_cluster(command)?;
+    pub(super) fn decide_quarantine(&mut self, command: &Command) -> Result<Verdict, Denial> {
         let key = command.key;
-        let open = self.open_history(key);
-        let Some(facts) = &mut self.facts else { unreachable!("the caller has checked it") };
+        let (open, cluster_matches) = (self.open_history(key), self.check_cluster(command));
+        let Some(facts) = &mut self.facts else { return self.decide_without_restore(command) };
+        cluster_matches?;
         let Some(record) = self.keys.get_mut(&key) else {
             return facts.report_without_key(command, open).map(|is_news| verdict(is_news, None));
         };
@@ -47,7 +47,7 @@ impl Book {
             },
             _ if record.state.name() == StateName::Retired => {}
             Action::DiscardJump { expected_version, .. } => draft.discard(facts, *expected_version)?,
-            Action::Report { signer, .. } => draft.report(facts, command, signer, &self.settings)?,
+            Action::Report { signer, .. } => draft.report(facts, command, signer)?,
             _ => draft.settle(facts),
         }
 
@@ -55,6 +55,19 @@ impl Book {
         facts.keys.insert(key, draft.facts);
         **record = draft.record;
         Ok(verdict(is_news, Some(record)))
+    }
+
+    /// A cluster that was not restored has no quarantine, so the command changes nothing.
+    fn decide_without_restore(&mut self, command: &Command) -> Result<Verdict, Denial> {
+        if matches!(command.action, Action::Report { .. }) {
+            self.check_cluster(command)?;
+            return Ok(verdict(false, None));
+        }
+        let record = self.record(command)?;
+        if matches!(command.action, Action::LiftQuarantine { .. }) {
+            operator::check_not_retired(record)?;
+        }
+        Ok(operator::already_done(record))
     }
 }
 
@@ -123,7 +136,7 @@ impl Facts {
         for claim in
             confirmed.map(|statement| &statement.claim).chain(facts.sources.iter().map(Report::claim))
         {
-            record.watermark.raise(claim, RULES_WITH_FACTS)?;
+            record.watermark.raise(claim)?;
         }
         facts.start_duty = record.duty();
         record.old_history = Some(OldHistory::InFacts);

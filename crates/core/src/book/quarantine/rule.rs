@@ -6,7 +6,6 @@
 //! that the cluster was told of.
 
 use super::facts::{Answer, Facts, KeyFacts, Lift, Report, Scope, Statement};
-use crate::book::RULES_WITH_FACTS;
 use crate::denial::Denial;
 use crate::intent::Claim;
 use crate::key::{KeyRecord, Protocol};
@@ -115,9 +114,7 @@ impl<'a> History<'a> {
 
     /// The positions that the record does not exclude. An operator must import or discard each one.
     pub(super) fn unconfirmed(self) -> impl Iterator<Item = (Option<&'a SignerId>, &'a Claim)> {
-        self.key
-            .positions()
-            .filter(move |(_, claim)| !self.record.watermark.excludes(claim, RULES_WITH_FACTS))
+        self.key.positions().filter(move |(_, claim)| !self.record.watermark.excludes(claim))
     }
 
     pub(super) fn highest_unconfirmed(self) -> Option<(Option<&'a SignerId>, &'a Claim)> {

@@ -1,8 +1,8 @@
 //! The first facts of a restored cluster: what is still open in the old one, and what the restore was given.
 
 use super::facts::{Facts, KeyFacts, Report, Scope, SignerFacts, Statement};
+use crate::book::Book;
 use crate::book::restored::ANCESTORS_MAX;
-use crate::book::{Book, RULES_WITH_FACTS};
 use crate::ids::{ClusterId, KeyId};
 use crate::key::{ChainIdentity, StateName};
 use crate::local_history::{LocalHistory, OpenHistory};
@@ -21,19 +21,18 @@ pub struct Sources {
 }
 
 impl Book {
-    /// The book of a new cluster that continues this one. That cluster starts with one node of this release, so the
-    /// rules that it needs are in force at once.
+    /// The book of a new cluster that continues this one, with the newest rules.
     ///
     /// # Panics
     /// If it is the same cluster.
     pub fn restored(&self, cluster: ClusterId, reason: &Reason, sources: Sources) -> Self {
-        let mut restored = self.restored_as(cluster, reason);
-        restored.settings.raise_rules(self.rules().max(RULES_WITH_FACTS));
-        restored.evidence = None;
+        self.clone().with_newest_rules().continued_as(cluster, reason, sources)
+    }
 
+    fn continued_as(&self, cluster: ClusterId, reason: &Reason, sources: Sources) -> Self {
+        let mut restored = self.quarantined_as(cluster, reason);
         let mut facts = self.open_facts();
-        for (key, record) in &mut restored.keys {
-            record.old_history = None;
+        for (key, record) in &restored.keys {
             let known = self.old_key(&mut facts, *key);
             known.start_duty = record.duty();
             known.note_signers(record);
@@ -55,7 +54,7 @@ impl Book {
         restored
     }
 
-    /// What the local watermarks of a key must reach, if this state is restored.
+    /// What the local watermarks of a key must reach, if this state is restored. Ask a book with the newest rules.
     pub fn open_history(&self, key: KeyId) -> OpenHistory {
         let record = self.key(key);
         let approved_duty = record.map_or(0, |record| record.watermark.approved_duty());
@@ -67,10 +66,7 @@ impl Book {
         }
 
         // A key that came with no backup can be from any ancestor.
-        let since = match record {
-            Some(record) if record.old_history.is_none() => self.legacy_open_since(key),
-            _ => self.ancestors().first().copied().unwrap_or(self.cluster),
-        };
+        let since = self.ancestors().first().copied().unwrap_or(self.cluster);
         OpenHistory { since, approved_duty }
     }
 
@@ -89,7 +85,7 @@ impl Book {
     /// The facts that outlast another restore. They keep their positions, but keys may have signed since. So each
     /// signer must report again, and each statement is about the past.
     fn open_facts(&self) -> Facts {
-        let mut facts = self.facts.clone().unwrap_or_else(|| self.legacy_facts());
+        let mut facts = self.facts.clone().unwrap_or_default();
         facts.ancestors.push(self.cluster);
         facts.ancestors.drain(..facts.ancestors.len().saturating_sub(ANCESTORS_MAX));
         facts.enrolled.clear();

@@ -2,7 +2,6 @@
 
 use super::facts::SIBLINGS_MAX;
 use super::*;
-use crate::book::Findings;
 use crate::cometbft::{self, ClaimedMessage, CometbftClaim, CometbftIntent, Timestamp};
 use crate::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
 use crate::generic::{GenericClaim, GenericIntent};
@@ -42,7 +41,7 @@ fn names(signers: &[&str]) -> Vec<SignerId> {
 impl World {
     /// The keys 0 and 1 have signed duty 100 on one chain.
     fn new(protocol: Protocol) -> Self {
-        let mut world = Self { book: Book::new(OLD), protocol, key: 0 };
+        let mut world = Self { book: Book::new(OLD).with_newest_rules(), protocol, key: 0 };
         for key in [1, 0] {
             world.key = key;
             world.add(None, 90).unwrap();
@@ -134,7 +133,7 @@ impl World {
         self.book = self.book.restored(ClusterId([self.book.cluster().0[0] + 1; 16]), &reason(), sources);
         for (key, claim) in claims {
             if let Some(record) = self.book.keys.get_mut(&key) {
-                record.watermark.raise(&claim, RULES_WITH_FACTS).unwrap();
+                record.watermark.raise(&claim).unwrap();
             }
         }
     }
@@ -229,7 +228,7 @@ impl World {
         self.apply(&report).unwrap();
         assert_eq!(self.book, once);
 
-        for command in self.book.implied_reports(&signer) {
+        for command in self.book.implied_reports() {
             let before = self.book.clone();
             self.apply(&command).unwrap();
             assert_ne!(self.book, before, "a useless log entry");

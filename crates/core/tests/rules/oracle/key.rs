@@ -1,7 +1,7 @@
 //! One key of the oracle, derived from its history, and the rules for requests about it.
 
 use super::history::{ATTESTATION_OF_ETHEREUM, BLOCK_OF_ETHEREUM, History, Mark, version_seen};
-use super::rules::{far_round, raised, raises_needed, unsound, would_unlock};
+use super::rules::{far_round, raised, unsound, would_unlock};
 use interlock_core::command::AddKey;
 use interlock_core::tezos::Kind;
 use interlock_core::{Action, Epoch, Holder, Intent, Reason, Rule, Watermark};
@@ -21,7 +21,7 @@ pub(super) struct Key {
     pub(super) unused: bool,
     pub(super) quarantined: Option<Reason>,
     pub(super) is_late: bool, // Added after the restore that this cluster began with.
-    pub(super) is_silent: bool, // Its history in an old cluster was not stated.
+    pub(super) unstated: Option<u64>, // The duty that a statement about the old cluster must pass.
 }
 
 impl Key {
@@ -68,10 +68,21 @@ impl Key {
         }
     }
 
+    /// R39: all that the history covers, in the unit of a duty.
+    pub(super) fn covered(&self) -> u64 {
+        if self.added.chain.protocol() as u8 == 1 { self.duty().unwrap_or(0) } else { self.reach() }
+    }
+
+    /// R39: its history in an old cluster was not stated.
+    pub(super) fn is_silent(&self) -> bool {
+        self.unstated.is_some() && self.duty() <= self.unstated
+    }
+
     /// The key at the start of the next cluster, after a restore.
     pub(super) fn restored(&self, first_epoch: u64, reason: &Reason) -> Self {
         let mut next = self.clone();
         next.end_window();
+        next.unstated = Some(next.covered());
         let quarantined = (!next.retired).then(|| reason.clone());
         let (grants, version) = (Vec::new(), self.version + 1);
         Self { first_epoch, grants, version, quarantined, held: false, unused: false, is_late: false, ..next }
@@ -198,7 +209,7 @@ impl Key {
     fn may_lift(&self, action: &Action) -> bool {
         match action {
             Action::LiftQuarantine { never_in_old_cluster: true, .. } => self.is_late,
-            Action::LiftQuarantine { .. } => !self.is_silent || self.added.policy.lease_ttl_ms.is_some(),
+            Action::LiftQuarantine { .. } => !self.is_silent() || self.added.policy.lease_ttl_ms.is_some(),
             _ => true,
         }
     }
@@ -217,7 +228,7 @@ impl Key {
                     let missing = "left its identity lease: import its signing history, then unfreeze it";
                     next.frozen = Reason::parse(missing).ok();
                 }
-                let leaves_unknown = was.is_some() && shall.is_none() && self.is_silent;
+                let leaves_unknown = was.is_some() && shall.is_none() && self.is_late && self.is_silent();
                 if leaves_unknown && self.quarantined.is_none() {
                     next.quarantined = Reason::parse("added after a restore").ok();
                 }
@@ -241,11 +252,10 @@ impl Key {
                 far = !jump_confirmed && is_far;
                 next.unused &= !raised.repeats();
                 next.history = raised;
-                next.is_silent &= next.duty() <= self.duty();
             }
             Action::LiftQuarantine { never_in_old_cluster, .. } if self.quarantined.is_some() => {
                 next.quarantined = None;
-                next.is_silent &= !never_in_old_cluster;
+                next.unstated = self.unstated.filter(|_| !never_in_old_cluster);
             }
             _ => {}
         }
@@ -258,8 +268,7 @@ impl Key {
             () if version_seen(action) != Some(self.version) => return Rule::VersionExpected,
             () if far => return Rule::JumpBounded,
             () if !self.may_lift(action) => return Rule::HistoryStated,
-            () if next.paused != self.paused && rules_raised < 2 => return Rule::RulesInForce,
-            () if raises_needed(next.added.policy) > rules_raised => return Rule::RulesInForce,
+            () if rules_raised == 0 && next.added.policy.window_heights > 0 => return Rule::RulesInForce,
             () if next.paused == self.paused => next.end_window(),
             () => {}
         }

@@ -7,6 +7,7 @@ mod rules;
 
 use crate::build::CLUSTER;
 use history::{History, Mark, version_seen};
+use interlock_core::book::RULES_NEWEST;
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
     Action, ClusterId, Command, Digest, Epoch, Grounds, Holder, Intent, KeyId, Reason, Rule,
@@ -59,7 +60,7 @@ impl Oracle {
         Self {
             cluster,
             first_epoch: Some(first),
-            rules_raised: self.rules_raised.max(5),
+            rules_raised: RULES_NEWEST - 1,
             paused: self.paused.clone(),
             pauses: self.pauses,
             keys: self.keys.iter().map(|(id, key)| (*id, key.restored(first, reason))).collect(),
@@ -74,7 +75,7 @@ impl Oracle {
         if KeyId::of(&add.chain, &add.public_key) != id {
             return Rule::KeyNew;
         }
-        if let Some(Key { added, history, frozen, retired, quarantined, is_late, is_silent, .. }) =
+        if let Some(key @ Key { added, history, frozen, retired, quarantined, is_late, .. }) =
             self.keys.get(&id)
         {
             let same = (&added.name, &added.signers, added.policy) == (&add.name, &add.signers, add.policy);
@@ -86,7 +87,7 @@ impl Oracle {
                 }
                 () if waits
                     && (add.old_cluster == Some(OldCluster::Never)
-                        || (add.old_cluster.is_some() && *is_silent)) =>
+                        || (add.old_cluster.is_some() && key.is_silent())) =>
                 {
                     Rule::HistoryStated
                 }
@@ -102,9 +103,7 @@ impl Oracle {
             _ if self.rules_raised > 3 && removed.is_some() && add.removed_version != removed => {
                 Rule::VersionExpected
             }
-            _ if self.rules_raised < 4 && add.removed_version.is_some() => Rule::RulesInForce,
-            _ if raises_needed(add.policy) > self.rules_raised => Rule::RulesInForce,
-            _ if self.rules_raised < 5 && add.old_cluster.is_some() => Rule::RulesInForce,
+            _ if self.rules_raised == 0 && add.policy.window_heights > 0 => Rule::RulesInForce,
             (None, Some(history)) => {
                 let first = (self.first_epoch.unwrap_or(0), Vec::new(), 0);
                 let (first_epoch, grants, version) = self.removed.remove(&id).unwrap_or(first);
@@ -112,10 +111,9 @@ impl Oracle {
                     (add.clone(), version + 1, self.rules_raised > 2 && !history.repeats());
                 let (frozen, window, paused, retired, held) = (None, None, None, false, false);
                 let is_late = self.first_epoch.is_some();
-                let is_silent = is_late && add.old_cluster.is_none();
                 let waits = is_late && add.old_cluster != Some(OldCluster::Never);
                 let quarantined = waits.then(|| Reason::parse("added after a restore").unwrap());
-                let key = Key {
+                let mut key = Key {
                     added,
                     frozen,
                     retired,
@@ -129,8 +127,9 @@ impl Oracle {
                     unused,
                     quarantined,
                     is_late,
-                    is_silent,
+                    unstated: None,
                 };
+                key.unstated = (is_late && add.old_cluster.is_none()).then(|| key.covered());
                 self.keys.insert(id, key);
                 Rule::KeyChanged
             }
@@ -180,7 +179,6 @@ impl Oracle {
         match () {
             () if self.paused == *paused => Rule::KeyChanged,
             () if self.pauses != expected => Rule::VersionExpected,
-            () if self.rules_raised < 2 => Rule::RulesInForce,
             () => {
                 (self.paused, self.pauses) = (paused.clone(), expected + 1);
                 Rule::KeyChanged
@@ -193,10 +191,14 @@ impl Oracle {
         let Command { cluster, key: id, action } = command;
         let elsewhere = *cluster != self.cluster;
         let key = match action {
+            _ if raises_needed(action) > self.rules_raised => return Rule::RulesInForce,
             Action::SetAutomation { expected_version, paused, .. } if *id == KeyId::of_cluster(*cluster) => {
                 return if elsewhere { Rule::ClusterMatches } else { self.pause(*expected_version, paused) };
             }
             Action::AddKey(_) | Action::RaiseRules { .. } if elsewhere => return Rule::ClusterMatches,
+            Action::LiftQuarantine { .. } if elsewhere && self.first_epoch.is_some() => {
+                return Rule::ClusterMatches;
+            }
             Action::AddKey(add) => return self.add(*id, add),
             Action::Remove { expected_version, .. } => return self.remove(*id, *expected_version, elsewhere),
             Action::RaiseRules { expected_rules, rules } => {
@@ -225,7 +227,6 @@ impl Oracle {
                 let paused = self.paused.is_some() || key.paused.is_some();
                 let refused = match grounds {
                     Some(Grounds::Automatic) if paused => Some(Rule::AutomationRuns),
-                    Some(_) if self.rules_raised < 2 => Some(Rule::RulesInForce),
                     _ => None,
                 };
                 key.lease(to, *expected_epoch, true, refused)

@@ -2,7 +2,7 @@
 
 use super::history::{History, Mark, claimed};
 use interlock_core::command::AddKey;
-use interlock_core::{Claim, Digest, Policy, Rule};
+use interlock_core::{Action, Claim, Digest, Policy, Rule};
 use std::collections::BTreeSet;
 
 /// The history after a claim. If the claim reaches the newest message, this message no longer repeats. Lower claims
@@ -73,12 +73,20 @@ pub(super) fn far_round(history: &History, asked: &Mark) -> bool {
     matches!(asked.kind / 10, 0 | 2) && asked.at[1] > history.round(asked) + 10_000
 }
 
-/// R41: how often the rules must have been raised for these settings.
-pub(super) fn raises_needed(policy: Policy) -> u32 {
-    match policy {
-        Policy { shared: true, .. } => 4,
-        Policy { lease_ttl_ms: Some(_), .. } => 2,
-        Policy { window_heights, .. } => u32::from(window_heights > 0),
+/// R41: how often the rules must have been raised, so that a leader proposes this command.
+pub(super) fn raises_needed(action: &Action) -> u32 {
+    match action {
+        Action::AddKey(AddKey { old_cluster: Some(_), .. })
+        | Action::LiftQuarantine { never_in_old_cluster: true, .. } => 5,
+        Action::AddKey(AddKey { removed_version: Some(_), .. }) => 4,
+        Action::AddKey(AddKey { policy, .. }) | Action::SetPolicy { policy, .. } => match policy {
+            Policy { shared: true, .. } => 4,
+            Policy { lease_ttl_ms: Some(_), .. } => 2,
+            Policy { .. } => 0,
+        },
+        Action::Remove { .. } => 3,
+        Action::SetAutomation { .. } | Action::Handover { grounds: Some(_), .. } => 2,
+        _ => 0,
     }
 }
 

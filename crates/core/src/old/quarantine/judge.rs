@@ -4,10 +4,9 @@
 //! Invariants: no report is dropped, unless an operator discards it. Each signer raises a key at most once, within R13.
 //! Any other report above the record only stops the key. So a false report cannot stop it permanently (S8).
 
-use super::Findings;
 use super::evidence::{Evidence, Report, StoredLift};
-use crate::book::restored::{ANCESTORS_MAX, is_quarantined};
-use crate::book::{Book, RULES_WITH_KEPT_REPORTS, Settings};
+use super::record::raise_by_report;
+use crate::book::is_quarantined;
 use crate::denial::Denial;
 use crate::ids::KeyId;
 use crate::intent::Claim;
@@ -25,7 +24,7 @@ pub(super) struct StatedHeight {
     #[n(0)]
     excluded: u64,
     #[n(1)]
-    signed_above: BTreeMap<SignerId, u64>,
+    pub(super) signed_above: BTreeMap<SignerId, u64>,
 }
 
 /// What became of the reports of one signer that were above the record of a key.
@@ -44,31 +43,8 @@ pub(super) struct Unapplied {
 
 impl Evidence {
     /// Whether this cluster was restored under rule version 8.
-    pub(in crate::book) fn keeps_reports(&self) -> bool {
+    pub(super) fn keeps_reports(&self) -> bool {
         !self.ancestors.is_empty()
-    }
-
-    /// Takes over what is still open in the old cluster, and notes the statements of this restore.
-    pub(super) fn inherit(&mut self, old: &Book, findings: &Findings) {
-        self.ancestors = old.ancestors();
-        self.ancestors.push(old.cluster);
-        self.ancestors.drain(..self.ancestors.len().saturating_sub(ANCESTORS_MAX));
-
-        self.reports.retain(|key, _| old.key(*key).is_none_or(is_quarantined));
-        for reports in self.reports.values_mut() {
-            reports.unapplied.retain(|_, unapplied| unapplied.claim.is_some());
-            reports.unapplied.values_mut().for_each(|unapplied| unapplied.has_raised = false);
-        }
-        for key in old.keys.keys().chain(findings.unknown_keys.keys()) {
-            self.reports.entry(*key).or_default().open_since = Some(old.legacy_open_since(*key));
-        }
-
-        self.stated.clear();
-        let applied = findings.chains.iter().map(|(chain, claim)| (chain, claim));
-        for (chain, claim) in applied.chain(findings.jumps.chains()) {
-            let stated = self.stated.entry(chain.clone()).or_default();
-            stated.excluded = stated.excluded.max(claim.duty());
-        }
     }
 
     /// Applies what a signer says about a key. Returns whether the evidence has changed. A refusal changes nothing.
@@ -78,7 +54,6 @@ impl Evidence {
         signer: &SignerId,
         history: Option<&LocalHistory>,
         record: &mut KeyRecord,
-        settings: &Settings,
     ) -> Result<bool, Denial> {
         if self.unapplied(key, signer).is_some_and(|unapplied| unapplied.is_discarded) {
             return Ok(false);
@@ -89,14 +64,14 @@ impl Evidence {
             record.is_registered(signer) || is_quarantined(record) && self.was_registered(key, signer);
 
         if let Some(history) = history {
-            self.raise_or_store(key, (signer, is_own), &history.claim, record, settings)?;
+            self.raise_or_store(key, (signer, is_own), &history.claim, record)?;
             self.compare_with_chain(signer, &history.claim, record);
         }
         if is_own {
             let report = self.classify(key, history);
             self.accept(key, signer, report, record);
         }
-        self.settle(key, record, settings);
+        self.settle(key, record);
 
         // The key was lifted before anything showed that its signers have watermarks of it.
         let is_early = is_own && !is_quarantined(record) && (history.is_some() || record.is_starting);
@@ -152,17 +127,16 @@ impl Evidence {
         (signer, is_own): (&SignerId, bool),
         claim: &Claim,
         record: &mut KeyRecord,
-        settings: &Settings,
     ) -> Result<(), Denial> {
         let mut raised = record.clone();
-        let is_near = match operator::raise_by_report(&mut raised, claim, settings) {
+        let is_near = match raise_by_report(&mut raised, claim) {
             Ok(()) => true,
             Err(denial) if denial.rule() == Rule::JumpBounded => false,
             Err(denial) => return Err(denial),
         };
         invariant::check(record, &raised).map_err(|invariant| Denial::Broken { invariant })?;
 
-        let is_above = !record.watermark.excludes(claim, settings.rules());
+        let is_above = !record.watermark.excludes(claim);
         let has_raised = self.unapplied(key, signer).is_some_and(|unapplied| unapplied.has_raised);
         // S8 allows one signer of a running split key much less than R13.
         let was_lifted = !is_quarantined(record) || record.stopped_by_report().is_some();
@@ -215,12 +189,12 @@ impl Evidence {
     }
 
     /// Stops the key if the reports contradict its history. Otherwise tries its stored lift.
-    pub(super) fn settle(&mut self, key: KeyId, record: &mut KeyRecord, settings: &Settings) {
+    pub(super) fn settle(&mut self, key: KeyId, record: &mut KeyRecord) {
         if self.check_reports(key, record).is_err() {
             operator::stop_by_report(record);
             self.follow(key, record);
         }
-        self.retry_lift(key, record, settings);
+        self.retry_lift(key, record);
     }
 
     /// Refuses while a report is above the record, or disproves the height that the key relies on.
@@ -249,18 +223,30 @@ impl Evidence {
     /// The highest stored report that the record does not exclude.
     pub(super) fn unconfirmed_report(&self, key: KeyId, record: &KeyRecord) -> Option<(&SignerId, &Claim)> {
         let stored = self.stored_reports(key);
-        let above = stored.filter(|(_, claim)| !record.watermark.excludes(claim, RULES_WITH_KEPT_REPORTS));
+        let above = stored.filter(|(_, claim)| !record.watermark.excludes(claim));
         above.max_by_key(|(_, claim)| claim.reach_height())
     }
 
     /// The signature on its chain that the key must be raised above. `None`: the stated height holds, or the key does
     /// not rely on it.
-    pub(super) fn disproved_at(&self, key: KeyId, record: &KeyRecord) -> Option<u64> {
+    fn disproved_at(&self, key: KeyId, record: &KeyRecord) -> Option<u64> {
         let signed = *self.stated.get(&record.chain)?.signed_above.values().max()?;
-        let reports = self.reports.get(&key).filter(|reports| reports.open_since.is_some())?;
+        let is_disproved =
+            self.relies_on_height(key, record) && record.watermark.newest_duty() <= Some(signed);
+        is_disproved.then_some(signed)
+    }
+
+    /// Whether only the stated height of its chain covers what the key has signed.
+    pub(super) fn relies_on_height(&self, key: KeyId, record: &KeyRecord) -> bool {
+        let Some(reports) = self.reports.get(&key) else { return false };
         let is_exact = reports.signers.values().all(|report| *report == Report::Watermark);
-        let relies_on_height = !is_exact && record.policy.lease_ttl_ms.is_none();
-        (relies_on_height && record.watermark.newest_duty() <= Some(signed)).then_some(signed)
+        let has_height = self.stated.contains_key(&record.chain) && record.policy.lease_ttl_ms.is_none();
+        has_height && reports.open_since.is_some() && !is_exact
+    }
+
+    pub(super) fn discarded_signers(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
+        let unapplied = self.reports.get(&key).into_iter().flat_map(|reports| &reports.unapplied);
+        unapplied.filter(|(_, unapplied)| unapplied.is_discarded).map(|(signer, _)| signer)
     }
 
     /// Withdraws [`Self::unconfirmed_report`], and what its signer has said about the chain.

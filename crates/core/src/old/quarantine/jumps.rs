@@ -3,7 +3,6 @@
 //! Such a position is true for a key that was idle, and a typing error otherwise. Nothing lowers a watermark, so the
 //! position waits here. Invariant: its key stays quarantined until the record covers it, or an operator discards it.
 
-use crate::book::RULES_WITH_STORED_LIFTS;
 use crate::ids::KeyId;
 use crate::intent::Claim;
 use crate::key::{ChainIdentity, KeyRecord};
@@ -12,7 +11,7 @@ use minicbor::{Decode, Encode};
 
 /// The unconfirmed positions of keys and chains.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub struct Jumps {
+pub(super) struct Jumps {
     #[n(0)]
     keys: BTreeMap<KeyId, Claim>,
     /// For keys that are added later.
@@ -21,12 +20,8 @@ pub struct Jumps {
 }
 
 impl Jumps {
-    pub fn add_key(&mut self, key: KeyId, claim: Claim) {
+    fn add_key(&mut self, key: KeyId, claim: Claim) {
         self.keys.entry(key).and_modify(|known| known.join(&claim)).or_insert(claim);
-    }
-
-    pub fn add_chain(&mut self, chain: ChainIdentity, claim: Claim) {
-        self.chains.entry(chain).and_modify(|known| known.join(&claim)).or_insert(claim);
     }
 
     pub(super) fn chains(&self) -> impl Iterator<Item = (&ChainIdentity, &Claim)> {
@@ -37,16 +32,11 @@ impl Jumps {
         self.keys.is_empty() && self.chains.is_empty()
     }
 
-    pub(super) fn join(&mut self, other: Self) {
-        other.keys.into_iter().for_each(|(key, claim)| self.add_key(key, claim));
-        other.chains.into_iter().for_each(|(chain, claim)| self.add_chain(chain, claim));
-    }
-
     /// The position of this key, unless its record covers it.
     pub(super) fn unconfirmed(&self, key: KeyId, record: &KeyRecord) -> Option<&Claim> {
         self.keys.get(&key).filter(|claim| {
             let mut raised = record.watermark.clone();
-            raised.raise(claim, RULES_WITH_STORED_LIFTS).is_err() || raised != record.watermark
+            raised.raise(claim).is_err() || raised != record.watermark
         })
     }
 

@@ -8,16 +8,15 @@
 //!
 //! `judge.rs` decides what one report changes. Invariant: a signer raises only keys that it is or was registered for.
 
-use super::Jumps;
 use super::judge::{StatedHeight, Unapplied};
-use crate::book::restored::verdict;
-use crate::book::{ADDED_LATER, RULES_WITH_STORED_LIFTS, Settings, quarantined};
+use super::jumps::Jumps;
+use super::record::{self, note_statement};
+use crate::book::{ADDED_LATER, quarantined, verdict};
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
 use crate::ids::{ClusterId, KeyId};
 use crate::intent::{Claim, Watermark};
 use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Protocol, StateName};
-use crate::names::Records;
 use crate::operator;
 use crate::text::SignerId;
 use crate::verdict::Verdict;
@@ -25,30 +24,16 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
-/// What the sources of a restore show, besides the positions of the restored keys.
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Findings {
-    /// What keys have signed that the restored state does not have.
-    pub unknown_keys: BTreeMap<KeyId, Claim>,
-    /// How far any key may have signed on a chain.
-    pub chains: Vec<(ChainIdentity, Claim)>,
-    /// The local watermarks that the restore has read. Under rule version 7, each counts as a report. Later, the
-    /// restore applies each as a report, and its signer counts as registered for that.
-    pub watermarks: Vec<(KeyId, SignerId)>,
-    /// Must be empty unless the restore puts rule version 8 in force.
-    pub jumps: Jumps,
-    /// Keys that no source covers, with what is known of them. Their history is missing.
-    pub skipped_keys: Vec<(KeyId, Vec<Claim>)>,
-    /// The restore puts at least this rule version in force.
-    pub rules: u32,
-}
+/// From this rule version on, a lift can wait for reports.
+const STORES_LIFTS: u32 = 8;
 
 /// The evidence of all restores that led to this cluster.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub(in crate::book) struct Evidence {
-    /// See [`Findings`]. An entry stays after its key is added, because the key can be removed again.
+pub(crate) struct Evidence {
+    /// What keys have signed that the restored state did not have. An entry stays after its key is added, because the key can be removed again.
     #[n(0)]
     pub(super) unknown_keys: BTreeMap<KeyId, Claim>,
+    /// How far any key may have signed on a chain.
     #[n(1)]
     pub(super) chains: BTreeMap<ChainIdentity, Claim>,
     /// Under rule version 7, only for keys that are quarantined or unknown.
@@ -56,12 +41,12 @@ pub(in crate::book) struct Evidence {
     pub(super) reports: BTreeMap<KeyId, Reports>,
     /// Signers that have reported a whole state directory to this cluster.
     #[n(3)]
-    pub(in crate::book) finished: BTreeSet<SignerId>,
+    pub(super) finished: BTreeSet<SignerId>,
     #[cbor(n(4), skip_if = "Jumps::is_empty")]
     pub(super) jumps: Jumps,
     /// The clusters that this one continues, oldest first. Empty if it was restored under rule version 7.
     #[cbor(n(5), skip_if = "Vec::is_empty")]
-    pub(in crate::book) ancestors: Vec<ClusterId>,
+    pub(crate) ancestors: Vec<ClusterId>,
     /// What the newest restore was told about each chain.
     #[cbor(n(6), skip_if = "BTreeMap::is_empty")]
     pub(super) stated: BTreeMap<ChainIdentity, StatedHeight>,
@@ -98,11 +83,11 @@ pub(super) struct StoredLift {
 
 impl StoredLift {
     /// `None`: this command is never stored.
-    pub(super) fn of(command: &Command, settings: &Settings) -> Option<Self> {
+    fn of(command: &Command, version: u32) -> Option<Self> {
         let Action::LiftQuarantine { never_in_old_cluster, lost_signers, .. } = &command.action else {
             return None;
         };
-        let can_wait = lost_signers.is_empty() && settings.rules() >= RULES_WITH_STORED_LIFTS;
+        let can_wait = lost_signers.is_empty() && version >= STORES_LIFTS;
         can_wait.then_some(Self { never_in_old_cluster: *never_in_old_cluster })
     }
 }
@@ -125,31 +110,6 @@ pub(super) enum Report {
 }
 
 impl Evidence {
-    /// Continues the evidence in a new cluster. All signers must report again, because they may have signed since.
-    pub(super) fn restore(&mut self, findings: Findings, keys: &Records) {
-        for (key, claim) in findings.unknown_keys {
-            self.unknown_keys.entry(key).and_modify(|known| known.join(&claim)).or_insert(claim);
-        }
-        for (chain, claim) in findings.chains {
-            self.chains.entry(chain).and_modify(|known| known.join(&claim)).or_insert(claim);
-        }
-        self.jumps.join(findings.jumps);
-        self.finished.clear();
-        for reports in self.reports.values_mut() {
-            reports.is_called_new = false;
-            reports.lift = None;
-            let accepted = reports.signers.values_mut().filter(|report| **report != Report::Deferred);
-            accepted.for_each(|report| *report = Report::Awaited);
-        }
-        let report = if self.keeps_reports() { Report::Awaited } else { Report::Watermark };
-        for (key, signer) in findings.watermarks {
-            self.reports.entry(key).or_default().signers.insert(signer, report);
-        }
-        for (key, record) in keys {
-            self.follow(*key, record);
-        }
-    }
-
     /// Waits for all signers of a quarantined key, and for no signer of another key.
     pub(super) fn follow(&mut self, key: KeyId, record: &KeyRecord) {
         if record.state.name() != StateName::Quarantined {
@@ -202,7 +162,7 @@ impl Evidence {
     }
 
     /// The signers that may know more about the key than its record.
-    pub(in crate::book) fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
+    pub(super) fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
         let is_awaited = move |(signer, report): &(&SignerId, Report)| match report {
             Report::Awaited => !self.has_nothing(key, signer),
             Report::Deferred => true,
@@ -211,12 +171,12 @@ impl Evidence {
         self.reports_of(key).filter(is_awaited).map(|(signer, _)| signer)
     }
 
-    pub(in crate::book) fn is_called_new(&self, key: KeyId) -> bool {
+    pub(super) fn is_called_new(&self, key: KeyId) -> bool {
         self.reports.get(&key).is_some_and(|reports| reports.is_called_new)
     }
 
     /// Whether a local watermark shows that the key was in an old cluster.
-    pub(in crate::book) fn has_watermark(&self, key: KeyId) -> bool {
+    pub(super) fn has_watermark(&self, key: KeyId) -> bool {
         let has_watermark = |(_, report)| matches!(report, Report::Deferred | Report::Watermark);
         self.unknown_keys.contains_key(&key)
             || self.was_in_old_cluster(key)
@@ -234,35 +194,20 @@ impl Evidence {
     /// The watermarks of all signers show everything that a key signed, so it needs no statement.
     pub(super) fn complete_history(&self, key: KeyId, record: &mut KeyRecord) {
         if self.reports_of(key).all(|(_, report)| report == Report::Watermark) {
-            record.old_history = record.old_history.and_then(OldHistory::after_import);
+            note_statement(record);
         }
     }
 
     /// Raises the watermark of a key that is added to what the restores have seen.
-    pub(in crate::book) fn raise(
-        &self,
-        key: KeyId,
-        add: &AddKey,
-        watermark: &mut Watermark,
-        rules: u32,
-    ) -> Result<(), Denial> {
+    pub(super) fn raise(&self, key: KeyId, add: &AddKey, watermark: &mut Watermark) -> Result<(), Denial> {
         let of_chain =
             self.chains.get(&add.chain).filter(|_| add.old_cluster != Some(OldCluster::NeverNamed));
-        self.unknown_keys
-            .get(&key)
-            .into_iter()
-            .chain(of_chain)
-            .try_for_each(|claim| watermark.raise(claim, rules))
+        self.unknown_keys.get(&key).into_iter().chain(of_chain).try_for_each(|claim| watermark.raise(claim))
     }
 
     /// Checks the statement about a key that is added. An old script can repeat a statement that names no cluster. So
     /// such a statement counts only after all signers of the key have confirmed it.
-    pub(in crate::book) fn add(
-        &mut self,
-        key: KeyId,
-        add: &AddKey,
-        record: &mut KeyRecord,
-    ) -> Result<(), Denial> {
+    pub(super) fn add(&mut self, key: KeyId, add: &AddKey, record: &mut KeyRecord) -> Result<(), Denial> {
         if record.state == KeyState::Active {
             self.check_new(key, record)?;
         }
@@ -292,8 +237,8 @@ impl Evidence {
         Ok(())
     }
 
-    /// Checks a change of a record, and follows it.
-    pub(in crate::book) fn change(
+    /// Checks a lift, and follows it.
+    pub(super) fn lift(
         &mut self,
         key: KeyId,
         action: &Action,
@@ -341,14 +286,14 @@ impl Evidence {
     }
 
     /// Stores a lift that lacks only reports, and declares no signer lost. Any other command keeps its refusal.
-    pub(in crate::book) fn store_lift(
+    pub(super) fn store_lift(
         &mut self,
         command: &Command,
         denial: Denial,
         record: &KeyRecord,
-        settings: &Settings,
+        version: u32,
     ) -> Result<Verdict, Denial> {
-        let (Some(lift), Denial::ReportsMissing { .. }) = (StoredLift::of(command, settings), &denial) else {
+        let (Some(lift), Denial::ReportsMissing { .. }) = (StoredLift::of(command, version), &denial) else {
             return Err(denial);
         };
         let before = self.reports.entry(command.key).or_default().lift.replace(lift);
@@ -356,26 +301,20 @@ impl Evidence {
     }
 
     /// The record after this lift.
-    pub(super) fn lifted(
-        &self,
-        key: KeyId,
-        record: &KeyRecord,
-        lift: StoredLift,
-        settings: &Settings,
-    ) -> Result<KeyRecord, Denial> {
+    fn lifted(&self, key: KeyId, record: &KeyRecord, lift: StoredLift) -> Result<KeyRecord, Denial> {
         let mut lifted = record.clone();
-        operator::lift_quarantine(&mut lifted, record.version, lift.never_in_old_cluster, settings)?;
+        record::lift(&mut lifted, record.version, lift.never_in_old_cluster)?;
         self.check_lift(key, &lifted, lift.never_in_old_cluster, &[])?;
         lifted.is_starting = true;
         Ok(lifted)
     }
 
     /// Tries the stored lift after a report. It stays stored only while further reports can make it pass.
-    pub(super) fn retry_lift(&mut self, key: KeyId, after: &mut KeyRecord, settings: &Settings) {
+    pub(super) fn retry_lift(&mut self, key: KeyId, after: &mut KeyRecord) {
         let Some(lift) = self.reports.get_mut(&key).and_then(|reports| reports.lift.take()) else { return };
         let awaits_reports = self.awaited(key).next().is_some();
 
-        match self.lifted(key, after, lift, settings) {
+        match self.lifted(key, after, lift) {
             Ok(lifted) => {
                 *after = lifted;
                 self.follow(key, after);
