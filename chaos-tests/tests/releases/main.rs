@@ -17,7 +17,9 @@
 
 mod archive;
 mod files;
+mod old_problems;
 mod signs_on;
+mod site;
 
 macro_rules! releases {
     ($($module:ident: $commit:literal,)*) => {$(
@@ -30,6 +32,11 @@ macro_rules! releases {
             #[test]
             fn a_majority_of_its_nodes_and_its_signer_sign_on() {
                 crate::signs_on::check($commit);
+            }
+
+            #[test]
+            fn the_newest_rules_keep_its_quarantines_until_an_operator_ends_them() {
+                crate::signs_on::check_restored($commit);
             }
         }
     )*};

@@ -1,30 +1,28 @@
-//! Starts real guard nodes and a real signer on the data of a release.
-//!
-//! Certificates expire and the stored addresses may be in use. So the test makes new certificates, and overrides the
-//! addresses.
+//! The clusters of each release run with this one.
 
-use std::fmt::Write as _;
-use std::process::Command;
-
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_testkit::ports::free_port;
-use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
-use interlock_testkit::program::interlock;
+use interlock_core::book::{RULES_NEWEST, RULES_PREVIOUS};
 use interlock_testkit::wait::{DEADLINE, until};
-use interlock_toychain::{Address, Chain, ChainConfig, DoubleSignOutcome, SigningKey};
+use interlock_toychain::{Address, Chain, ChainConfig, DoubleSignOutcome};
 use serde_json::Value;
-use tempfile::TempDir;
 
 use crate::archive;
+use crate::site::Site;
 
-/// The third guard node stays dead.
-const NODES: [u64; 2] = [1, 2];
+/// The reason of a failover in each archive.
+const OLD_FAILOVER: &str = "kernel update";
 
 pub(crate) fn check(commit: &str) {
-    let mut site = Site::new(commit);
-    site.start_nodes();
+    let mut site = Site::new(archive::unpack(commit));
+    assert!(site.run("audit report --from 2026-01-01 --data-dir data-1").unwrap().contains(OLD_FAILOVER));
+    site.start_nodes(&[(1, "data-1"), (2, "data-2")]);
     let key = until("the key", || site.operate("key show val"));
+
+    // A majority raises the cluster to the previous rule version. The newest one needs each voter.
+    site.wait_for_rule_version(RULES_PREVIOUS);
+    let refusal = site.operate("cluster raise-rules").unwrap_err();
+    assert!(refusal.contains("node 3 did not report its rule version"), "{refusal}");
+    assert!(site.operate("audit report --from 2026-01-01").unwrap().to_string().contains(OLD_FAILOVER));
+
     let last_height = key["reach_height"].as_i64().unwrap();
 
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -43,98 +41,25 @@ pub(crate) fn check(commit: &str) {
     assert!(matches!(outcome, DoubleSignOutcome::Refused { .. }), "{outcome:?}");
 }
 
-struct Site {
-    processes: Vec<Process>,
-    client_ports: [u16; 2],
-    directory: TempDir,
-}
+/// The cluster that the release restored has one guard node, and open quarantines.
+pub(crate) fn check_restored(commit: &str) {
+    let mut site = Site::new(archive::unpack(commit));
+    site.start_nodes(&[(1, "data-restored")]);
+    site.wait_for_rule_version(RULES_PREVIOUS);
+    let states = |site: &mut Site| -> Vec<[Value; 4]> {
+        let keys = until("the keys", || site.operate("key list"));
+        let state = |key: &Value| ["key_name", "state", "version", "marks"].map(|field| key[field].clone());
+        keys.as_array().unwrap().iter().map(state).collect()
+    };
+    let before = states(&mut site);
 
-impl Drop for Site {
-    fn drop(&mut self) {
-        self.directory.disable_cleanup(std::thread::panicking());
-    }
-}
+    assert_eq!(site.operate("cluster raise-rules").unwrap()["rules"], RULES_NEWEST);
+    assert_eq!(states(&mut site), before);
 
-impl Site {
-    fn new(commit: &str) -> Self {
-        let client_ports = NODES.map(|_| free_port().unwrap());
-        let site = Self { processes: Vec::new(), client_ports, directory: archive::unpack(commit) };
-
-        site.run("pki init --dir pki").unwrap();
-        for (role, name) in [("node", "1"), ("node", "2"), ("signer", "alpha"), ("operator", "ops")] {
-            site.run(&format!("pki issue --dir pki --role {role} --name {name}")).unwrap();
-        }
-        site.write("operator.toml", &site.client_settings("operator-ops"));
-        site
-    }
-
-    fn key(&self) -> SigningKey {
-        let file: Value =
-            serde_json::from_slice(&std::fs::read(self.directory.path().join("val.json")).unwrap()).unwrap();
-        let pair = BASE64.decode(file["priv_key"]["value"].as_str().unwrap()).unwrap();
-        SigningKey::from_bytes(pair.first_chunk().unwrap())
-    }
-
-    fn start_nodes(&mut self) {
-        let peer_ports = NODES.map(|_| free_port().unwrap());
-        let mut overrides = String::new();
-        for (id, port) in NODES.iter().zip(peer_ports) {
-            let addresses = format!("instead_of = '127.55.6.{id}:17400'\naddress = '127.0.0.1:{port}'");
-            writeln!(overrides, "[[peer_override]]\nid = {id}\n{addresses}").unwrap();
-        }
-
-        for (index, id) in NODES.into_iter().enumerate() {
-            let (peers, clients) = (peer_ports[index], self.client_ports[index]);
-            let listen = format!("[listen]\npeers = '127.0.0.1:{peers}'\nclients = '127.0.0.1:{clients}'\n");
-            let timing = "[timing]\nelection_timeout_min_ms = 900\nelection_timeout_max_ms = 1200\n";
-            let tls = tls(&format!("node-{id}"));
-            let settings =
-                format!("node_id = {id}\ndata_dir = 'data-{id}'\n{tls}{listen}{timing}{overrides}");
-            self.start("node", &format!("node-{id}"), &settings);
-        }
-    }
-
-    fn start_signer(&mut self, validator_node: &Address) {
-        let key = "[[key]]\nname = 'val'\nchain_id = 'chain-a'\nkey_file = 'val.json'\n";
-        let node = format!("[[key.node]]\nname = 'node-alpha'\naddress = '{validator_node}'\n");
-        let settings =
-            format!("state_dir = 'state-alpha'\n{}{key}{node}", self.client_settings("signer-alpha"));
-        self.start("signer", "signer-alpha", &settings);
-    }
-
-    fn client_settings(&self, owner: &str) -> String {
-        let mut settings = tls(owner);
-        for (id, port) in NODES.iter().zip(self.client_ports) {
-            writeln!(settings, "[[guard]]\nid = {id}\naddress = '127.0.0.1:{port}'").unwrap();
-        }
-        settings
-    }
-
-    fn start(&mut self, role: &str, name: &str, settings: &str) {
-        self.write(&format!("{name}.toml"), settings);
-        let file = self.directory.path().join(name);
-        let spec = ProcessSpec::new(name, interlock(), file.with_extension("log"));
-        let spec = spec.argument(role).argument("start").argument("--config");
-        self.processes.push(spec.argument(file.with_extension("toml")).start().unwrap());
-    }
-
-    fn write(&self, name: &str, text: &str) {
-        std::fs::write(self.directory.path().join(name), text).unwrap();
-    }
-
-    fn run(&self, line: &str) -> Result<String, String> {
-        let mut command = Command::new(interlock());
-        run_to_end(command.args(line.split(' ')).current_dir(self.directory.path()))
-            .map_err(|error| error.to_string())
-    }
-
-    fn operate(&mut self, line: &str) -> Result<Value, String> {
-        self.processes.iter_mut().for_each(|process| process.must_run().unwrap());
-        let answer = self.run(&format!("{line} --config operator.toml --output json"))?;
-        Ok(serde_json::from_str(&answer).unwrap())
-    }
-}
-
-fn tls(owner: &str) -> String {
-    format!("[tls]\nca = 'pki/ca.pem'\ncert = 'pki/{owner}.pem'\nkey = 'pki/{owner}.key'\n")
+    // The steps of the manual end a quarantine, whichever release began it.
+    let cluster = site.operate("cluster status").unwrap()["cluster_id"].as_str().unwrap().to_owned();
+    let lost = format!("--lost-signer alpha --lost-signer beta --cluster-id {cluster}");
+    site.operate("key import osmo --at-height 1000 --reason chain").unwrap();
+    site.operate(&format!("key lift-quarantine osmo --attestation fenced {lost}")).unwrap();
+    assert_eq!(site.operate("key show osmo").unwrap()["state"], "active");
 }

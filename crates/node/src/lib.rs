@@ -27,7 +27,7 @@ pub use common::audit_wire::{
 pub use common::revocations::{RevocationCheck, RevocationError, check_revocations, inherit_revocations};
 pub use config::NodeConfig;
 pub use consensus::raft::founders_digest;
-pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules};
+pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on};
 pub use interlock_telemetry::http::TokenError;
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
 pub use web::http::set_help_pages;

@@ -9,7 +9,7 @@ use crate::consensus::cluster::Cluster;
 use crate::consensus::membership::Steady;
 use crate::consensus::raft::{Lanes, LocalNode, PeerNetwork, Peers};
 use crate::data::DiskProbe;
-use crate::placement::testing::{CLUSTER, add_key, command, raise_rules, reason};
+use crate::placement::testing::{CLUSTER, add_key, command, reason};
 use crate::sessions::KeyReport;
 use crate::test_nodes::eventually;
 use interlock_core::book::{RULES_NEWEST, Sources};
@@ -50,13 +50,22 @@ impl Deref for LoneNode {
 impl LoneNode {
     /// The leader of a new cluster with the newest rule version.
     pub(crate) async fn leader() -> Self {
-        Self::with_rules(RULES_NEWEST).await
+        let node = Self::before_first_entry(Some(RULES_NEWEST)).await;
+        node.proposer.ensure_first_rules().await.unwrap();
+        node
     }
 
-    pub(crate) async fn with_rules(rules: u32) -> Self {
-        let node = Self::of(store(None), None).await.elected().await;
-        node.apply_all(raise_rules(rules)).await;
+    /// The leader of a cluster of the last release.
+    pub(crate) async fn with_previous_rules() -> Self {
+        let node = Self::before_first_entry(None).await;
+        node.proposer.ensure_first_rules().await.unwrap();
         node
+    }
+
+    pub(crate) async fn before_first_entry(first_rules: Option<u32>) -> Self {
+        let mut store = store(None);
+        store.identity.first_rules = first_rules;
+        Self::of(store, None).await.elected().await
     }
 
     /// The leader of a cluster that continues another one without keys. Its signers have enrolled.
@@ -113,7 +122,7 @@ impl LoneNode {
             revocations: store.revocations,
             memory: Memory::default(),
         };
-        let shared = Shared::new(health, store.audit, Vec::new(), stopping);
+        let shared = Shared::new(health, store.audit, Vec::new(), store.identity.first_rules, stopping);
         Self { shared: Arc::new(shared), _stop: stop }
     }
 

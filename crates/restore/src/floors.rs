@@ -86,6 +86,8 @@ fn why(doubts: &[Doubt]) -> String {
 /// # Errors
 /// If a source does not fit the record. It is not an error if no source covers a key.
 pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFloor>, FloorError> {
+    // The state can have a quarantine of an older release, which only the newest rules convert.
+    let state = &state.clone().with_newest_rules();
     check_sources(state, sources)?;
     // A signer of Ethereum keys can have thousands of keys, each with its own source.
     let mut for_one_key: BTreeMap<KeyId, Vec<usize>> = BTreeMap::new();

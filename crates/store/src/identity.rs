@@ -77,7 +77,8 @@ pub struct Identity {
     /// The founding members of the cluster; empty if this node joined later. The current members are in the replicated
     /// state.
     pub founding_members: Vec<FoundingMember>,
-    /// The rule version with which the new cluster should begin. `None`: the oldest one.
+    /// The rule version with which the new cluster begins. `None`: this node has joined later, or an older release has
+    /// formatted it.
     pub first_rules: Option<u32>,
 }
 

@@ -153,7 +153,7 @@ const ARROWS: [Arrow; 44] = [
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
-        &[CORE, NODE, CLIENT, SIGNER, STORE, DISK, PROTO, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, CHAOS],
+        &[CORE, NODE, CLIENT, SIGNER, STORE, DISK, GATE, PROTO, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, CHAOS],
     ),
     arrow("interlock-model", &[CORE], &[]),
     arrow(

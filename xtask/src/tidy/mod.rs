@@ -14,6 +14,7 @@ mod links;
 mod logs;
 mod manifests;
 mod masked;
+mod old_rules;
 mod ratchet;
 mod rules;
 mod text;
@@ -85,6 +86,7 @@ fn problems(root: &Path) -> Outcome<Vec<Problem>> {
     }
     problems.extend(arrows::check_core_is_no_std(&files));
     problems.extend(gate::check(&files));
+    problems.extend(old_rules::check(&files));
     problems.extend(figures::check(&files));
     problems.extend(folders::check(&files));
     problems.extend(rules::check(&files));

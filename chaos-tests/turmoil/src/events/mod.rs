@@ -78,8 +78,7 @@ pub fn run(seed: u64, trace_file: Option<&Path>) -> Fallible<()> {
     let (mut machines, cluster) = (BTreeMap::new(), ClusterId([1; 16]));
     for id in 1..=MACHINES {
         let founders = (1..=3).filter(|_| id <= 3).map(member).collect();
-        let (disk, mut config) = (SimDisk::new(), guard::config(&plan, id, &authority, founders));
-        config.raise_rules_to = Some(interlock_core::book::RULES_NEWEST);
+        let (disk, config) = (SimDisk::new(), guard::config(&plan, id, &authority, founders));
         if id <= 3 {
             format_on(&disk, &config, Some(cluster))?;
             disk.sync_dir(Path::new("/"))?;

@@ -7,7 +7,6 @@ use crate::hosts::program;
 use crate::keys::{Key, Validator};
 use crate::plan::{Plan, signer_name};
 use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, TlsFiles};
-use interlock_core::book::RULES_NEWEST;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::generic::GenericClaim;
@@ -150,7 +149,6 @@ impl Operator {
             let inbox = inbox.borrow_mut().take();
             Box::pin(async move {
                 let client = connect(&files, &guards)?;
-                raise_rules(&client).await;
                 for key in keys.iter() {
                     while let Err(error) = client.add_key(key.clone()).await {
                         tracing::info!("key {} is not added yet: {error}", key.name);
@@ -183,20 +181,6 @@ async fn add_validators(client: &OperatorClient, validators: &[v1::AddKeyRequest
     while let Err(error) = client.add_shared_keys(validators.to_vec()).await {
         tracing::info!("the validators are not added yet: {error}");
         tokio::time::sleep(PAUSE).await;
-    }
-}
-
-/// A formatted cluster has the oldest rule version. Users run the newest.
-async fn raise_rules(client: &OperatorClient) {
-    loop {
-        match client.raise_rules().await {
-            Ok(rules) if rules.version >= RULES_NEWEST => return,
-            Ok(rules) => tracing::info!("rules {} are in force", rules.version),
-            Err(error) => {
-                tracing::info!("the rules are not raised yet: {error}");
-                tokio::time::sleep(PAUSE).await;
-            }
-        }
     }
 }
 

@@ -86,6 +86,10 @@ impl Book {
             return unsettled.map(|(key, _)| check(key)).collect();
         }
 
+        if self.evidence.is_none() {
+            return Vec::new();
+        }
+
         // Only `apply` knows the rules of an old quarantine. So each command is tried on a copy.
         let mut copy = self.clone();
         let mut commands: Vec<Command> = self.keys().map(|(key, _)| check(key)).collect();

@@ -143,16 +143,17 @@ fn a_leader_lifts_an_old_quarantine_only_after_the_raise_and_the_steps_of_the_ma
             assert_eq!(old.check_lift(&early, true), Err(refusal));
 
             let mut book = raised_to(old.clone(), RULES_NEWEST);
+            while book.unconfirmed_jump(key).is_some() {
+                let expected_version = book.key(key).unwrap().version;
+                let discard = Action::DiscardJump { expected_version, reason: reason("not true") };
+                assert!(matches!(act(&mut book, key, discard), Verdict::Changed { .. }));
+            }
+
             let record = book.key(key).unwrap();
             let (expected_version, claim) = (record.version, far_ahead(record.chain.protocol()));
             let import =
                 Action::Import { expected_version, claim, jump_confirmed: true, reason: reason("the chain") };
             act(&mut book, key, import);
-            while book.unconfirmed_jump(key).is_some() {
-                let expected_version = book.key(key).unwrap().version;
-                let discard = Action::DiscardJump { expected_version, reason: reason("above the chain") };
-                assert!(matches!(act(&mut book, key, discard), Verdict::Changed { .. }));
-            }
 
             let lift = lift(&book, key);
             let verdict = act(&mut book, key, lift);

@@ -13,6 +13,7 @@ const WITNESS: &str = "crates/cli/tests/table/problems/witness.rs";
 const NODES: &str = "crates/node/tests/nodes/problems.rs";
 const WEBHOOK: &str = "crates/node/tests/nodes/webhook.rs";
 const DETECTOR: &str = "crates/node/src/placement/driver_tests.rs";
+const RELEASES: &str = "chaos-tests/tests/releases/old_problems.rs";
 const DIVERGENCE: &str = "crates/node/tests/nodes/divergence.rs";
 
 /// The file and the name of the test. A new kind does not compile until it is here.
@@ -36,9 +37,8 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         FutureWatermark => (CLOCKS, "a_key_is_added_on_a_machine_whose_clock_is_ahead"),
         DiskFilling | DiskAlmostFull => (CLOCKS, "another_program_fills_the_disk"),
 
-        NoKeys | TwoProtocols | OldRules | OldDefaults | NoFreeze => {
-            (KEYS, "keys_were_added_under_old_rules")
-        }
+        TwoProtocols | OldRules => (RELEASES, "the_first_release_gave_one_public_key_two_protocols"),
+        NoKeys | OldDefaults | NoFreeze => (KEYS, "keys_were_added_under_old_rules"),
         Refused | ForeignSignature | Frozen => (KEYS, "a_validator_node_jumps_and_a_copy_signs"),
         Slow | Silent => (KEYS, "a_standby_is_asked_late_and_the_chain_halts"),
 

@@ -14,7 +14,7 @@ mod signer;
 mod team;
 
 pub(crate) use membership::MembershipService;
-pub(crate) use operator::{OperatorService, announcements_to_wire, raise_once, raise_to};
+pub(crate) use operator::{OperatorService, announcements_to_wire, raise_to};
 pub(crate) use peer::PeerService;
 pub(crate) use signer::GuardService;
 pub(crate) use team::Team;
@@ -29,10 +29,9 @@ use crate::placement::drain::Drains;
 use crate::placement::trials::NodeTrials;
 use crate::placement::{Executor, Findings, Surveyor};
 use crate::sessions::Sessions;
-use interlock_core::KeyId;
+use interlock_core::pace::Paces;
 use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
-use std::collections::HashMap;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::{Instant, SystemTime};
@@ -57,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) drains: Arc<Drains>,
     pub(crate) executor: Arc<Executor>,
     /// Of the split keys that this node was asked for as the leader.
-    pub(crate) paces: Mutex<HashMap<KeyId, signer::pace::Pace>>,
+    pub(crate) paces: Mutex<Paces>,
     /// Region of this node. Empty: not configured.
     pub(crate) region: String,
     pub(crate) started_at: Instant,
@@ -88,6 +87,7 @@ impl Shared {
         health: Monitor,
         audit: AuditReader,
         webhook: Vec<Webhook>,
+        first_rules: Option<u32>,
         stopping: watch::Receiver<bool>,
     ) -> Self {
         let Cluster { raft, state, leadership, .. } = &*health.cluster;
@@ -98,7 +98,14 @@ impl Shared {
             cluster: Arc::clone(&health.cluster),
             sessions: Arc::clone(&health.sessions),
             settings: health.settings.clone(),
-            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals, key_files),
+            proposer: Proposer::start(
+                raft.clone(),
+                leadership.clone(),
+                state.clone(),
+                proposals,
+                key_files,
+                first_rules,
+            ),
             findings: Arc::clone(&health.findings),
             drains: Arc::clone(&health.findings.drains),
         });

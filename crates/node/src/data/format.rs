@@ -25,34 +25,17 @@ pub fn format(config: &NodeConfig, cluster: Option<ClusterId>) -> Result<Cluster
     format_on(&RealDisk, config, cluster)
 }
 
-/// Like [`format()`], for a cluster that begins with the newest rule version of this release.
-pub fn format_with_newest_rules(
-    config: &NodeConfig,
-    cluster: Option<ClusterId>,
-) -> Result<ClusterId, FormatError> {
-    format_founder(&RealDisk, config, cluster, Some(RULES_NEWEST))
-}
-
 /// Like [`format()`], on another disk.
 pub fn format_on(
     disk: &dyn Disk,
     config: &NodeConfig,
     cluster: Option<ClusterId>,
 ) -> Result<ClusterId, FormatError> {
-    format_founder(disk, config, cluster, None)
-}
-
-fn format_founder(
-    disk: &dyn Disk,
-    config: &NodeConfig,
-    cluster: Option<ClusterId>,
-    first_rules: Option<u32>,
-) -> Result<ClusterId, FormatError> {
     config.check()?;
     config.check_members()?;
     let cluster = cluster.map_or_else(|| random().map(ClusterId), Ok)?;
     let members = config.member.iter().map(Member::founding).collect::<Result<_, _>>()?;
-    make(disk, config, cluster, members, first_rules)?;
+    make(disk, config, cluster, members, Some(RULES_NEWEST))?;
     Ok(cluster)
 }
 

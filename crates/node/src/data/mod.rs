@@ -4,9 +4,7 @@ mod disk_probe;
 mod format;
 
 pub(crate) use disk_probe::DiskProbe;
-pub use format::{
-    FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules,
-};
+pub use format::{FormatError, format, format_on, format_to_join, format_to_join_on};
 
 use interlock_disk::{DiskError, RealDisk};
 use interlock_store::{AuditReader, IdentityError, identity};

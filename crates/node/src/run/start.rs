@@ -6,7 +6,7 @@ use crate::alarms::announcements::follow_announcements;
 use crate::alarms::health::{Memory, Monitor};
 use crate::alarms::webhook;
 use crate::api::admission::Port;
-use crate::api::{PeerService, Shared, describe, raise_once, raise_to};
+use crate::api::{PeerService, Shared, describe, raise_to};
 use crate::common::metrics::{self, Metrics};
 use crate::common::revocations;
 use crate::common::stopping::until;
@@ -165,7 +165,8 @@ pub async fn start_on(
         memory: Memory::default(),
     };
     health.set_leaderless(health.disk.was_leaderless());
-    let shared = Arc::new(Shared::new(health, store.audit.clone(), config.webhook.clone(), stopping.clone()));
+    let (audit, webhook) = (store.audit.clone(), config.webhook.clone());
+    let shared = Arc::new(Shared::new(health, audit, webhook, store.identity.first_rules, stopping.clone()));
     let address = |listener: &Listener, asked| listener.local_addr().unwrap_or(asked);
     let at = (address(&peers, config.listen.peers), address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();
@@ -176,7 +177,7 @@ pub async fn start_on(
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
     serve_clients(&mut tasks, &shared, &outlook.trusted, port("client server", clients))?;
-    start_observers(&mut tasks, &shared, &config, comparison, store.identity.first_rules);
+    start_observers(&mut tasks, &shared, &config, comparison);
     let https = https.map(|listener| port("HTTPS server", listener));
     let (keys_max, started_at) = (config.metrics.keys_max, SystemTime::now());
     let scraped = Scraped { metrics, shared: Arc::clone(&shared), admission_control, keys_max, started_at };
@@ -195,7 +196,6 @@ fn start_observers(
     shared: &Arc<Shared>,
     config: &NodeConfig,
     comparison: Comparison,
-    first_rules: Option<u32>,
 ) {
     let Shared { stopping, cluster, health, .. } = &**shared;
     let reloading = shared.tls.clone().keep_fresh(LOOK_EVERY);
@@ -214,11 +214,7 @@ fn start_observers(
     tasks.spawn(until(stopping.clone(), recorder.run()));
     tasks.spawn(until(stopping.clone(), Arc::clone(&shared.keeper).run(config.storage.events_retain_days)));
     tasks.spawn(until(stopping.clone(), follow_announcements(Arc::clone(health), shared.proposer.clone())));
-    if let Some(target) = config.raise_rules_to {
-        tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), target)));
-    } else if let Some(target) = first_rules {
-        tasks.spawn(until(stopping.clone(), raise_once(Arc::clone(shared), target)));
-    }
+    tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), config.raise_rules_to)));
     if applied_log::is_wanted() {
         tasks.spawn(until(stopping.clone(), applied_log::run(shared.state.clone(), config.node_id)));
     }

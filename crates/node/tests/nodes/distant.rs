@@ -94,7 +94,6 @@ impl Sites {
             let node = start_on(disk, StoreOptions::new(FatalHook::stop_process()), config.clone());
             cluster.nodes[index] = Some(node.await.unwrap());
         }
-        cluster.wait_for_rules().await;
         Self { cluster, disks, holds }
     }
 

@@ -27,7 +27,6 @@ async fn gated_cluster() -> (Cluster, Gates) {
         let node = start_on(Arc::new(disk), options, cluster.configs[index].clone());
         cluster.nodes[index] = Some(node.await.unwrap());
     }
-    cluster.wait_for_rules().await;
     (cluster, gates)
 }
 

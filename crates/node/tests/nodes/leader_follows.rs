@@ -130,7 +130,6 @@ async fn the_lead_follows_to_no_node_that_hears_fewer_signers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_that_an_operator_chose_stays() {
     let cluster = two_regions(true).await;
-    cluster.wait_for_rules().await;
     let key = add_key(&cluster).await;
     let alpha = Actor::start(&cluster, "alpha", Script { region: "b", ..Script::new(&key, 1) });
     let epoch = alpha.wait_for_lease().await;
@@ -144,7 +143,6 @@ async fn the_leader_that_an_operator_chose_stays() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_that_an_operator_confirmed_stays() {
     let cluster = two_regions(true).await;
-    cluster.wait_for_rules().await;
     let key = add_key(&cluster).await;
     let leader = cluster.leader().await;
     transfer(&cluster, Role::Operator, Some(leader as u64 + 1)).await.unwrap();

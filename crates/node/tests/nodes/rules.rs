@@ -1,11 +1,13 @@
-//! The rule version rises for the whole cluster, and only if every voter knows the new version.
+//! A cluster begins with its first rule version as soon as a majority runs. A later raise needs every voter.
 
 use crate::shared;
-use crate::support::signer::{add_key, add_key_of, committed, generic_key_request};
+use crate::support::signer::{add_key_of, committed, generic_key_request};
 use crate::support::{Cluster, eventually};
+use interlock_core::book::{RULES_NEWEST, RULES_PREVIOUS};
 use interlock_proto::v1;
 use interlock_proto::v1::change_response::Outcome;
 use interlock_proto::v1::raise_rules_response::Outcome as Raised;
+use interlock_store::{FormatSpec, RealDisk, WalOptions, identity};
 use tonic::{Code, Status};
 
 async fn raise(cluster: &Cluster) -> Result<v1::RulesInForce, Status> {
@@ -16,67 +18,76 @@ async fn raise(cluster: &Cluster) -> Result<v1::RulesInForce, Status> {
     }
 }
 
-/// The rule that refused, or `None` if the reserved window was allowed.
-async fn allow_windows(cluster: &Cluster, key: &[u8]) -> Option<u32> {
-    let mut operator = cluster.operator(cluster.leader().await);
-    let policy = v1::Policy {
-        max_jump_heights: Some(100),
-        lock_rule: Some(true),
-        window_heights: Some(4),
-        lease: Some(v1::policy::Lease::SignPath(v1::Nothing {})),
-    };
-    let request = v1::SetPolicyRequest {
-        key_id: key.to_vec(),
-        expected_version: 1,
-        policy: Some(policy),
-        reason: "windows".into(),
-        unshare: false,
-    };
-    let answer = committed(async || operator.set_policy(request.clone()).await).await;
-    match answer.outcome.unwrap() {
-        Outcome::Done(_) => None,
-        Outcome::Denied(denied) => Some(denied.rule),
+async fn wait_for_version(cluster: &Cluster, index: usize, version: u32) {
+    eventually(&format!("rule version {version}"), async || {
+        let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
+        (status.into_inner().rule_version == Some(version)).then_some(())
+    })
+    .await;
+}
+
+/// Three data directories as a plain `node format` of an older release made them.
+fn formatted_by_an_older_release() -> Cluster {
+    let cluster = Cluster::formatted();
+    for config in &cluster.configs {
+        let new = identity::read(&RealDisk, &config.data_dir).unwrap();
+        std::fs::remove_dir_all(&config.data_dir).unwrap();
+        let (node_id, incarnation, members) = (new.node_id, new.incarnation, new.founding_members);
+        let spec = FormatSpec { cluster_id: cluster.id, node_id, incarnation, members };
+        identity::format(&RealDisk, &config.data_dir, &spec, &WalOptions::default()).unwrap();
+    }
+    cluster
+}
+
+/// Bug: the rules waited for the third node. A key that was added meanwhile could never be removed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_key_of_a_new_cluster_has_the_newest_rules_although_a_founder_is_late() {
+    let mut cluster = Cluster::formatted();
+    cluster.start(0).await;
+    cluster.start(1).await;
+    a_late_copy_adds_no_removed_key(&cluster).await;
+    wait_for_version(&cluster, 0, RULES_NEWEST).await;
+
+    cluster.start(2).await;
+    wait_for_version(&cluster, 2, RULES_NEWEST).await;
+    shared::are_used_by_all_their_signers(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_older_cluster_raises_itself_to_the_previous_rules_and_an_operator_to_the_newest() {
+    let mut cluster = formatted_by_an_older_release();
+    cluster.start(0).await;
+    cluster.start(1).await;
+    wait_for_version(&cluster, 0, RULES_PREVIOUS).await;
+
+    let refused = eventually("an answer of a leader", async || match raise(&cluster).await {
+        Err(status) if status.code() == Code::FailedPrecondition => Some(status),
+        Err(_) => None,
+        Ok(rules) => panic!("raised without node 3: {rules:?}"),
+    })
+    .await;
+    assert!(refused.message().contains("node 3 did not report its rule version"), "{refused}");
+
+    cluster.start(2).await;
+    wait_for_version(&cluster, 2, RULES_PREVIOUS).await;
+    for already in [false, true] {
+        let raised = eventually("an answer", async || raise(&cluster).await.ok()).await;
+        assert_eq!(raised, v1::RulesInForce { rules: RULES_NEWEST, already });
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rules_are_raised_when_every_voter_knows_them_and_not_before() {
-    let mut cluster = Cluster::running_with_rules(1).await;
-    let key = add_key(&cluster).await;
-    assert_eq!(allow_windows(&cluster, &key).await, Some(41), "windows need rules of version 2");
-    let follower = (cluster.leader().await + 1) % 3;
-    cluster.stop(follower).await;
-    let refused = eventually("an answer of a leader", async || match raise(&cluster).await {
-        Err(status) if status.code() == Code::FailedPrecondition => Some(status),
-        Err(_) => None,
-        Ok(rules) => panic!("raised without node {}: {rules:?}", follower + 1),
-    })
-    .await;
-    let name = format!("node {} did not report its rule version", follower + 1);
-    assert!(refused.message().contains(&name), "{refused}");
-    assert_eq!(allow_windows(&cluster, &key).await, Some(41), "nothing was raised");
+async fn a_setting_raises_the_rules_when_all_voters_run() {
+    let mut cluster = formatted_by_an_older_release();
+    cluster.configs[0].raise_rules_to = Some(99);
+    assert!(cluster.configs[0].check().unwrap_err().to_string().contains("raise_rules_to is 99"));
 
-    cluster.start(follower).await;
-    let raised = eventually("the rules of version 2", async || raise(&cluster).await.ok()).await;
-    assert_eq!(raised.rules, 2);
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 3, already: false }, "one step at a time");
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 4, already: false });
-    let refused = shared::add_keys(&cluster, None).await;
-    assert!(refused.iter().all(|(rule, _)| *rule == 41), "shared keys need rules of version 5: {refused:?}");
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: 5, already: false });
-    let newest = interlock_core::book::RULES_NEWEST;
-    for rules in 6..=newest {
-        let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-        assert_eq!(again, v1::RulesInForce { rules, already: false });
-    }
-    let again = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(again, v1::RulesInForce { rules: newest, already: true }, "nobody knows more");
-    assert_eq!(allow_windows(&cluster, &key).await, None);
-    shared::are_used_by_all_their_signers(&cluster).await;
-    a_late_copy_adds_no_removed_key(&cluster).await;
+    cluster.configs.iter_mut().for_each(|config| config.raise_rules_to = Some(RULES_NEWEST));
+    cluster.start(0).await;
+    cluster.start(1).await;
+    wait_for_version(&cluster, 0, RULES_PREVIOUS).await;
+    cluster.start(2).await;
+    wait_for_version(&cluster, 0, RULES_NEWEST).await;
 }
 
 /// Bug: a repeated or delayed copy of the first request added a removed key again, with its old signing history.
@@ -99,30 +110,4 @@ async fn a_late_copy_adds_no_removed_key(cluster: &Cluster) {
     add.removed_version = seen.keys[0].version;
     let on_purpose = again(add).await;
     assert!(matches!(&on_purpose, Some(Outcome::Done(done)) if done.version == 3), "{on_purpose:?}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_cluster_raises_its_rules_to_the_configured_version_when_all_voters_run() {
-    let mut cluster = Cluster::formatted();
-    cluster.configs[0].raise_rules_to = Some(99);
-    assert!(cluster.configs[0].check().unwrap_err().to_string().contains("raise_rules_to is 99"));
-    cluster.configs.iter_mut().for_each(|config| config.raise_rules_to = Some(4));
-    cluster.start(0).await;
-    cluster.start(1).await;
-    let leader = cluster.leader_of(&[0, 1]).await;
-    let in_force = async |cluster: &Cluster| {
-        let status = cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await;
-        status.unwrap().into_inner().rule_version
-    };
-    let is_refused = async || {
-        let refused = cluster.operator(leader).raise_rules(v1::RaiseRulesRequest {}).await.unwrap_err();
-        (refused.code() == Code::FailedPrecondition).then_some(())
-    };
-    eventually("a leader that misses node 3", is_refused).await;
-    assert_eq!(in_force(&cluster).await, Some(1));
-
-    cluster.start(2).await;
-    eventually("rule version 4", async || (in_force(&cluster).await == Some(4)).then_some(())).await;
-    let raised = eventually("an answer", async || raise(&cluster).await.ok()).await;
-    assert_eq!(raised, v1::RulesInForce { rules: 5, already: false }, "only an operator goes further");
 }

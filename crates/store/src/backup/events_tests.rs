@@ -62,6 +62,7 @@ fn damage_in_a_page_costs_only_that_page_and_other_damage_is_refused() {
             let others = pages.iter().filter(|page| page.index != pages[hit].index).cloned();
             assert!(file.backup == backup && file.pages().eq(others), "byte {at}");
             assert_eq!(file.is_label_proven(), has_own_checksum, "byte {at}");
+            assert_eq!(file.check_events().missing_pages, 1, "byte {at}");
         }
     }
 }

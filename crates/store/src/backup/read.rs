@@ -33,7 +33,7 @@ pub struct BackupFile {
 #[derive(Debug)]
 pub(super) struct Layout {
     pages: Range<u64>,
-    /// The oldest page that belongs into the file. Format 1 does not say it.
+    /// The oldest page that belongs into the file. `None`: the oldest sound one.
     pub(super) first_page: Option<usize>,
     is_label_proven: bool,
 }
@@ -120,7 +120,17 @@ impl Source<'_> {
             (Err(_), Ok((backup, pages))) if self.has_damaged_page(&backup.state, &pages) => (backup, pages),
             (Err(error), _) => return Err(error),
         };
-        Ok((backup, Layout { pages, first_page: None, is_label_proven }))
+        let first_page = if is_label_proven { None } else { self.damaged_first_page(&backup.state, &pages) };
+        Ok((backup, Layout { pages, first_page, is_label_proven }))
+    }
+
+    /// Format 1 does not say which pages have expired. If there is room for a page before the first sound one, at least
+    /// that page is lost.
+    fn damaged_first_page(self, state: &State, range: &Range<u64>) -> Option<usize> {
+        let mut rest = range.clone();
+        let sound = self.next_page(&state.trail()?.outline, &mut rest)?;
+        let bytes_before = rest.start - sound.bytes.len() as u64 - range.start;
+        sound.index.checked_sub(1).filter(|_| bytes_before >= PAGE_BYTES.start)
     }
 
     /// Also returns where the pages are.

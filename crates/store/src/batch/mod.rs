@@ -9,7 +9,6 @@ use std::fmt;
 use std::sync::Arc;
 
 use interlock_core::Command;
-use interlock_core::book::RULES_WITH_SHARED;
 use interlock_core::events::{self, Stamp};
 use thiserror::Error;
 use tokio::sync::Semaphore;
@@ -87,24 +86,18 @@ impl Batch {
         Ok(Batch::of_parts(None, commands, encoded))
     }
 
-    /// Removes as many commands from the front as fit into one batch, and encodes each of them once. `rules` is the
-    /// rule version in force, so every node can read its commands.
+    /// Removes as many commands from the front as fit into one batch, and encodes each of them once.
     ///
     /// # Errors
     /// If there are no commands, or the first one is too large. That one is removed, and the others stay.
-    pub fn of_front(
-        commands: &mut Vec<Command>,
-        rules: u32,
-        stamp: Option<Stamp>,
-    ) -> Result<Batch, BatchError> {
-        let together = rules >= RULES_WITH_SHARED;
+    pub fn of_front(commands: &mut Vec<Command>, stamp: Option<Stamp>) -> Result<Batch, BatchError> {
         let mut body = Vec::new();
         let (mut count, mut runs) = (0, 0);
         let mut refused = BatchError::Empty;
         let most = commands.len().min(BATCH_COMMANDS_MAX);
         while count < most {
             let before = body.len();
-            let encoded = run::encode_first(&commands[count..most], together, &mut body);
+            let encoded = run::encode_first(&commands[count..most], &mut body);
             let bytes = HEAD_BYTES_MAX + body.len();
             match encoded {
                 Err(error) => refused = BatchError::Malformed(error.to_string()),
@@ -269,9 +262,6 @@ mod tests {
         Action, ClusterId, Digest, Epoch, Holder, Incarnation, Intent, KeyId, Reason, SignerId,
     };
 
-    /// A rule version under which every node can read this release's encoding.
-    const RULES: u32 = RULES_WITH_SHARED;
-
     fn freeze() -> Command {
         let reason = Reason::parse("x").unwrap();
         let action = Action::Freeze { expected_version: 1, reason };
@@ -296,11 +286,11 @@ mod tests {
     fn taken_from_the_front_the_bytes_are_the_same() {
         let commands: Vec<Command> = (1..100).map(named).collect();
         let mut waiting = commands.clone();
-        let batch = Batch::of_front(&mut waiting, RULES, None).unwrap();
+        let batch = Batch::of_front(&mut waiting, None).unwrap();
         assert!(waiting.is_empty());
         assert_eq!(batch, Batch::new(commands.clone()).unwrap());
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
-        assert_eq!(Batch::of_front(&mut waiting, RULES, None), Err(BatchError::Empty));
+        assert_eq!(Batch::of_front(&mut waiting, None), Err(BatchError::Empty));
     }
 
     #[test]
@@ -308,7 +298,7 @@ mod tests {
         let commands: Vec<Command> = (0..5000).map(|number| named(200 + number % 7)).collect();
         let (mut waiting, mut taken) = (commands.clone(), Vec::new());
         while !waiting.is_empty() {
-            let batch = Batch::of_front(&mut waiting, RULES, None).unwrap();
+            let batch = Batch::of_front(&mut waiting, None).unwrap();
             assert!(batch.encoded().len() <= BATCH_BYTES_MAX);
             taken.push(batch.commands().to_vec());
         }
@@ -331,7 +321,7 @@ mod tests {
     fn what_is_asked_for_many_shared_keys_is_written_once() {
         let same: Vec<Command> = (0..1563).map(|key| approve(key, 0, 1)).collect();
         let (together, apart) =
-            [RULES, RULES - 1].map(|rules| Batch::of_front(&mut same.clone(), rules, None).unwrap()).into();
+            (Batch::of_front(&mut same.clone(), None).unwrap(), Batch::new(same.clone()).unwrap());
         assert_eq!((together.commands(), apart.commands()), (&*same, &*same));
         assert_eq!(Batch::decode(together.encoded()).unwrap().commands(), same);
         assert!(together.encoded().len() < 1563 * 34 + 200, "{together}");
@@ -345,7 +335,7 @@ mod tests {
         let mut commands: Vec<Command> =
             (0..).zip(mixed).map(|(key, (epoch, payload))| approve(key, epoch, payload)).collect();
         commands.push(freeze());
-        let batch = Batch::of_front(&mut commands.clone(), RULES, None).unwrap();
+        let batch = Batch::of_front(&mut commands.clone(), None).unwrap();
         assert_eq!(batch.encoded()[..2], [BATCH_VERSION, 0x86], "seven commands, two of them together");
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
     }
@@ -360,7 +350,7 @@ mod tests {
             command
         };
         let commands = [ask("alpha", 1), ask("beta", 2), ask("alpha", 3)];
-        let batch = Batch::of_front(&mut commands.to_vec(), RULES, None).unwrap();
+        let batch = Batch::of_front(&mut commands.to_vec(), None).unwrap();
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
     }
 

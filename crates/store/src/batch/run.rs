@@ -49,13 +49,12 @@ fn run_length(commands: &[Command]) -> usize {
     commands.iter().take(RUN_KEYS_MAX).take_while(same).count()
 }
 
-/// Appends the first command or, with `together`, the first run. Returns its number of commands.
+/// Appends the first run. Returns its number of commands.
 pub(super) fn encode_first(
     commands: &[Command],
-    together: bool,
     body: &mut Vec<u8>,
 ) -> Result<usize, minicbor::encode::Error<std::convert::Infallible>> {
-    let count = if together { run_length(commands) } else { commands.len().min(1) };
+    let count = run_length(commands);
     if let [Command { cluster, key, action }, further @ ..] = &commands[..count] {
         let further: Vec<KeyId> = further.iter().map(|command| command.key).collect();
         let further = Some(further).filter(|further| !further.is_empty());

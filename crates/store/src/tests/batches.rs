@@ -1,6 +1,5 @@
 //! Every node must read back each batch that a leader makes, also if many shared keys ask for the same payload.
 
-use interlock_core::book::RULES_WITH_SHARED;
 use interlock_core::generic::GenericIntent;
 use interlock_core::{
     Action, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent, KeyId, Reason, SignerId,
@@ -22,7 +21,7 @@ fn approve(key: usize, payload: u8) -> Command {
 }
 
 fn front(commands: &mut Vec<Command>) -> Batch {
-    Batch::of_front(commands, RULES_WITH_SHARED, None).unwrap()
+    Batch::of_front(commands, None).unwrap()
 }
 
 /// Makes batches of all commands, and checks what other nodes read. Returns the number of commands in each.

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use interlock_core::book::{RULES_NEWEST, RULES_OLDEST};
+use interlock_core::book::{RULES_NEWEST, raise_commands};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::command::AddKey;
 use interlock_core::events::Stamp;
@@ -118,16 +118,12 @@ pub(crate) fn entry(log_id: LogId, serial: u64, commands: usize) -> Entry {
 }
 
 fn newest_rules() -> Batch {
-    let raise = |expected_rules| {
-        let action = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
-        Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action }
-    };
-    Batch::new((RULES_OLDEST..RULES_NEWEST).map(raise).collect()).unwrap()
+    Batch::new(raise_commands(CLUSTER, 1, RULES_NEWEST)).unwrap()
 }
 
 fn stamped(serial: u64, mut commands: Vec<Command>) -> Batch {
     let stamp = Stamp { unix_ms: serial, author: None, notes: Vec::new() };
-    Batch::of_front(&mut commands, RULES_NEWEST, Some(stamp)).unwrap()
+    Batch::of_front(&mut commands, Some(stamp)).unwrap()
 }
 
 fn add_key(serial: u64) -> Command {

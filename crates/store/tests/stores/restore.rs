@@ -32,7 +32,7 @@ fn make(data: &Directory, state: &State) -> Result<interlock_store::Identity, Re
 #[tokio::test]
 async fn a_restored_directory_begins_with_its_snapshot_and_one_voter() {
     let data = directory();
-    let state = old_state().await.restored_as(NEW, &"restored".parse().unwrap());
+    let state = old_state().await.restored(NEW, &"restored".parse().unwrap(), Default::default());
     let identity = make(&data, &state).unwrap();
     assert_eq!((identity.cluster_id, identity.founding_members.len()), (NEW, 1));
     // The second start must work with what the first one purged.

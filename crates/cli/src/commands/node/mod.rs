@@ -109,7 +109,7 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
         (cluster, Some("start it, then add it with `interlock cluster add` or `replace`"))
     } else {
         let next = "format the other members with --cluster-id and the ID below";
-        (interlock_node::format_with_newest_rules(&config, known)?, known.is_none().then_some(next))
+        (interlock_node::format(&config, known)?, known.is_none().then_some(next))
     };
     let data_dir = config.data_dir.display().to_string();
     output::note(&format!("formatted node {} in {data_dir}", config.node_id));

@@ -14,7 +14,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::ValueEnum as _;
 use interlock_command::config::ConfigFile;
 use interlock_command::error::CommandError;
-use interlock_core::book::RULES_NEWEST;
 use interlock_core::command::AddKey;
 use interlock_core::{
     Action, ChainIdentity, ClusterId, Command, KeyId, Policy, Protocol, PublicKey, State, Verdict,
@@ -172,19 +171,13 @@ impl KeysFile {
                 _ => Err(wrong(&"it is in the file twice: remove one section")),
             }
         };
-        (u64::from(RULES_NEWEST) + 1..).zip(self.key).map(check).collect()
+        (1..).zip(self.key).map(check).collect()
     }
 }
 
-/// A state without keys, with the newest rules. Each version was raised at the log index of its number.
+/// A state without keys, with the newest rules.
 pub(crate) fn empty_state() -> State {
-    let cluster = ClusterId([1; 16]);
-    let mut state = State::genesis(cluster);
-    for rules in state.rule_version() + 1..=RULES_NEWEST {
-        let action = Action::RaiseRules { expected_rules: rules - 1, rules };
-        state.apply_batch(rules.into(), &[Command { cluster, key: KeyId::of_cluster(cluster), action }]);
-    }
-    state
+    State::genesis(ClusterId([1; 16])).with_newest_rules()
 }
 
 impl KeySection {

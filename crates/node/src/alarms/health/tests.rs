@@ -161,7 +161,7 @@ async fn a_disk_that_fails_is_an_error_until_it_works_again() {
 
 #[tokio::test]
 async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
-    let node = LoneNode::with_rules(interlock_core::book::RULES_NEWEST - 1).await;
+    let node = LoneNode::with_previous_rules().await;
     let alpha = holder("alpha", 1);
     node.connect(&alpha, &[], report(None));
     let fork = ForkReport {

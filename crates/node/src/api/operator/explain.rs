@@ -42,7 +42,7 @@ pub(super) async fn explain(
     let (record, log_index, rules) = read.ok_or_else(|| Status::internal("a key that was there is gone"))?;
     let holder = holder(&record, request.signer.as_deref())?;
     let foresee = |Case { asked, intent }| {
-        let foreseen = record.foresee((shared.local.cluster, rules), key, &holder, &intent);
+        let foreseen = record.foresee(shared.local.cluster, key, &holder, &intent);
         let now = match foreseen.now {
             Ok(approval) => v1::foreseen::Now::Repeat(approval == Approval::Repeat),
             Err(denial) => v1::foreseen::Now::Denied(denied_to_wire(&denial)),

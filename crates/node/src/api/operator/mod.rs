@@ -24,7 +24,7 @@ mod candidates_tests;
 mod tests;
 
 pub(crate) use announce::announcements_to_wire;
-pub(crate) use rules::{raise_once, raise_to};
+pub(crate) use rules::raise_to;
 
 use crate::api::Shared;
 use crate::api::admission::caller::caller;

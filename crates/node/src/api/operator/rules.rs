@@ -2,7 +2,7 @@
 
 use crate::api::Shared;
 use crate::api::answer::{no_verdict, unexpected_verdict};
-use interlock_core::book::RULES_OLDEST;
+use interlock_core::book::RULES_PREVIOUS;
 use interlock_core::events::Act;
 use interlock_core::{Action, Command, KeyId, Verdict};
 use interlock_proto::{Identity, denied_to_wire, v1};
@@ -10,46 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 
-/// Pause between two attempts of [`raise_to`] or [`raise_once`].
+/// Pause between two attempts of [`raise_to`].
 const RETRY_EVERY: Duration = Duration::from_millis(200);
 
-/// Raises the rule version up to `target` whenever this node leads. Then it does nothing more.
-pub(crate) async fn raise_to(shared: Arc<Shared>, target: u32) -> String {
-    loop {
-        let in_force = shared.state.read(|applied| applied.state.rule_version());
-        if in_force >= target {
-            return std::future::pending().await;
-        }
-        if !shared.raft.is_leader() || raise_from(&shared, in_force).await.is_err() {
-            tokio::time::sleep(RETRY_EVERY).await;
-        }
-    }
-}
-
-/// Gives a new cluster the newest rule version that all voters know, at most `target`. All steps are in one entry, and
-/// only a cluster at the oldest version takes them. So no later upgrade raises the version.
-pub(crate) async fn raise_once(shared: Arc<Shared>, target: u32) -> String {
-    let cluster = shared.local.cluster;
-    let is_new = || shared.state.read(|applied| applied.state.rule_version()) == RULES_OLDEST;
-
-    while is_new() {
-        // Before a linearizable read, a restarted node may not have applied the steps of its last run.
-        if shared.raft.is_leader()
-            && shared.linearizable().await.is_ok()
-            && is_new()
-            && let Ok(known) = shared.asker.rules(&shared.voters()).await
-        {
-            let common = known.iter().map(|(_, newest)| *newest).fold(target, u32::min);
-            let steps = (RULES_OLDEST..common)
-                .map(|from| Action::RaiseRules { expected_rules: from, rules: from + 1 });
-            let commands = steps.map(|action| Command { cluster, key: KeyId::of_cluster(cluster), action });
-            let results = shared.proposer.propose_all(commands.collect()).await;
-            if let Some(error) = results.into_iter().find_map(Result::err) {
-                tracing::warn!(
-                    "cannot raise the rule version of the new cluster yet: {}",
-                    no_verdict(error).message()
-                );
-            }
+/// Whenever this node leads, raises the rule version to its first one, and then up to the setting `raise_rules_to`.
+pub(crate) async fn raise_to(shared: Arc<Shared>, setting: Option<u32>) -> String {
+    let target = setting.unwrap_or(0).max(RULES_PREVIOUS);
+    let in_force = || shared.state.read(|applied| applied.state.rule_version());
+    while in_force() < target {
+        let is_ready = shared.raft.is_leader() && shared.proposer.ensure_first_rules().await.is_ok();
+        if is_ready && in_force() < target {
+            // A voter is down or not upgraded yet. `status` shows the rule version, and the next attempt follows.
+            drop(raise_from(&shared, in_force()).await);
         }
         tokio::time::sleep(RETRY_EVERY).await;
     }
@@ -59,6 +31,7 @@ pub(crate) async fn raise_once(shared: Arc<Shared>, target: u32) -> String {
 /// Raises the rule version by one, if every voter knows the new version.
 pub(super) async fn raise(shared: &Shared, who: &Identity) -> Result<v1::RaiseRulesResponse, Status> {
     shared.linearizable().await?;
+    shared.proposer.ensure_first_rules().await.map_err(no_verdict)?;
     let in_force = || shared.state.read(|applied| applied.state.rule_version());
     let before = in_force();
     let answer = raise_from(shared, before).await?;
@@ -116,26 +89,6 @@ fn next_version(in_force: u32, known: &[(u64, u32)]) -> Result<Option<u32>, Stat
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_nodes::eventually;
-    use crate::test_services::LoneNode;
-    use interlock_core::book::RULES_NEWEST;
-
-    #[tokio::test]
-    async fn a_new_cluster_rises_once_and_no_further_than_its_voters_know() {
-        for (target, expected) in [(4, 4), (RULES_NEWEST + 1, RULES_NEWEST)] {
-            let node = LoneNode::with_rules(RULES_OLDEST).await;
-            let rules = || node.state.read(|applied| applied.state.rule_version());
-            let before = node.applied_index();
-            let raising = tokio::spawn(raise_once(Arc::clone(&node.shared), target));
-            eventually("new rules", async || (node.applied_index() > before).then_some(())).await;
-            raising.abort();
-            assert_eq!((rules(), node.applied_index()), (expected, before + 1));
-
-            let again = raise_once(Arc::clone(&node.shared), RULES_NEWEST);
-            tokio::time::timeout(RETRY_EVERY, again).await.unwrap_err();
-            assert_eq!(rules(), expected);
-        }
-    }
 
     #[test]
     fn the_rules_rise_only_when_every_voter_knows_them() {

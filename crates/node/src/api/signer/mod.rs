@@ -3,7 +3,6 @@
 mod approve_batch;
 mod key_updates;
 mod outage;
-pub(super) mod pace;
 mod report;
 mod sent_updates;
 mod session;

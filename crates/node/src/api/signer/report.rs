@@ -26,7 +26,7 @@ pub(super) async fn serve(
         refusals = propose(shared, &commands).await?;
     }
     if !commands.is_empty() {
-        let implied = shared.state.read(|applied| applied.state.book().implied_reports(signer));
+        let implied = shared.state.read(|applied| applied.state.book().implied_reports());
         refusals.extend(propose(shared, &implied).await?);
     }
     Ok(v1::ReportResponse { cluster_id: shared.local.cluster.0.to_vec(), takes_reports, refusals })

@@ -2,13 +2,11 @@
 
 use crate::api::Shared;
 use crate::api::answer::no_verdict;
-use crate::api::signer::pace::Pace;
 use crate::common::wall_clock::unix_ms;
 use crate::sessions::of_signer;
 use interlock_core::{Action, Command, Denial, Intent, Protocol, SignerId, Verdict};
 use interlock_proto::{cluster_id, key_id, key_to_wire, share_from_wire, v1};
 use std::sync::PoisonError;
-use std::time::Instant;
 use tonic::Status;
 
 /// Signers repeat this call, so it writes to the log only if something changes.
@@ -40,35 +38,23 @@ pub(super) async fn set_share(
 
 /// Refuses an approval of a split key that is too far ahead. It is not proposed then.
 pub(super) fn check_pace(shared: &Shared, command: &Command) -> Result<(), Denial> {
-    let Action::Approve { holder, intent: intent @ Intent::Cometbft(_), .. } = &command.action else {
-        return Ok(());
-    };
-    let split = shared.state.read(|applied| {
-        let record = applied.state.key(command.key).filter(|record| record.is_split())?;
-        // A new leader does not know how long the key was away, but the log does.
-        let by_time = applied.state.height_by_time(command.key, unix_ms().unwrap_or(0));
-        Some((record.reach_height(), record.policy.max_jump_heights, record.signers.clone(), by_time))
-    });
-    // A follower proposes nothing.
-    let Some((reached, max_jump_heights, signers, by_time)) = split.filter(|_| shared.raft.is_leader())
-    else {
-        return Ok(());
-    };
-    let seen = shared.sessions.read(|table| {
-        let others = signers.iter().filter(|signer| **signer != holder.signer);
-        let sessions = others.flat_map(|signer| of_signer(table, signer));
-        let reports = sessions.filter_map(|(_, session)| session.keys.get(&command.key));
-        reports.filter_map(|report| report.asked.map(|at| at.height).max(report.chain_height)).max()
-    });
-    // A pace is consistent after each call.
-    let (mut paces, now) = (shared.paces.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
-    let pace = paces.entry(command.key).or_insert_with(|| Pace::new(reached, now));
-    let (limit, asked_height) = (
-        pace.limit(reached, seen.max(by_time).unwrap_or(0), max_jump_heights, now),
-        intent.position().height(),
-    );
-    if asked_height <= limit {
+    // Only a CometBFT key can be split. Other approvals avoid the state, because reading it can wait for `apply`.
+    if !matches!(command.action, Action::Approve { intent: Intent::Cometbft(_), .. }) {
         return Ok(());
     }
-    Err(Denial::TooFast { asked_height, height_max: limit })
+
+    let unix_ms = unix_ms().unwrap_or(0);
+    let request = shared.state.read(|applied| applied.state.paced_request(command, unix_ms));
+    // A follower proposes nothing.
+    let Some(request) = request.filter(|_| shared.raft.is_leader()) else { return Ok(()) };
+
+    let seen_height = shared.sessions.read(|table| {
+        let sessions = request.other_signers.iter().flat_map(|signer| of_signer(table, signer));
+        let reports = sessions.filter_map(|(_, session)| session.keys.get(&request.key));
+        reports.filter_map(|report| report.asked.map(|at| at.height).max(report.chain_height)).max()
+    });
+
+    // The paces are consistent after each call.
+    let mut paces = shared.paces.lock().unwrap_or_else(PoisonError::into_inner);
+    paces.check(&request, seen_height, shared.started_at.elapsed())
 }

@@ -1,10 +1,12 @@
 //! Which commands enter the log, and who gets which result.
 
 use super::*;
-use crate::placement::testing::{CLUSTER, acquire, add_key, command, freeze, holder, raise_rules, reason};
+use crate::placement::testing::{CLUSTER, acquire, add_key, command, freeze, holder, reason};
 use crate::test_services::LoneNode;
+use interlock_core::book::RULES_PREVIOUS;
+use interlock_core::events::{Act, Note};
 use interlock_core::generic::GenericIntent;
-use interlock_core::{Digest, Grounds, Intent, KeyId, Policy};
+use interlock_core::{Denial, Digest, Epoch, Grounds, Intent, KeyId, Policy};
 
 fn shared() -> Policy {
     Policy { shared: true, ..Policy::default() }
@@ -19,40 +21,51 @@ fn is_not_committed(outcome: &Result<Verdict, ProposeError>) -> bool {
     matches!(outcome, Err(ProposeError::NotCommitted { .. }))
 }
 
-/// A node of an older release would stop at such an entry.
+/// Each node would stop at such an entry.
 #[tokio::test]
-async fn a_command_of_later_rules_does_not_enter_the_log() {
-    let node = LoneNode::with_rules(RULES_WITH_SHARED - 1).await;
-    let (follower, before) = (node.follower().await, node.applied_index());
-    let (known, later) = (add_key(1, Policy::default()), add_key(2, shared()));
-    assert!(node.proposer.propose(later.clone()).await.unwrap().is_denied());
-    assert!(is_not_committed(&follower.proposer.propose(later.clone()).await), "it may be behind");
-    let together = node.proposer.propose_all(vec![known.clone(), later.clone()]).await;
-    assert_eq!(together.iter().map(is_not_committed).collect::<Vec<_>>(), [true, true]);
+async fn a_raise_beyond_the_newest_rules_does_not_enter_the_log() {
+    let node = LoneNode::leader().await;
+    let before = node.applied_index();
     let raise = Action::RaiseRules { expected_rules: RULES_NEWEST, rules: RULES_NEWEST + 1 };
     let unknown = command(KeyId::of_cluster(CLUSTER), raise);
     assert!(is_not_committed(&node.proposer.propose(unknown.clone()).await));
     assert!(is_not_committed(&node.proposer.propose_all(vec![unknown.clone()]).await[0]));
     assert_eq!(node.applied_index(), before);
 
-    let each = node.proposer.propose_each(vec![later.clone(), unknown, known]).await;
-    let in_order = matches!(
-        &each[..],
-        [Ok(Verdict::Denied(_)), Err(ProposeError::NotCommitted { .. }), Ok(Verdict::Changed { .. })]
+    let each = node.proposer.propose_each(vec![unknown, add_key(1, shared())]).await;
+    assert!(
+        matches!(&each[..], [Err(ProposeError::NotCommitted { .. }), Ok(Verdict::Changed { .. })]),
+        "{each:?}"
     );
-    assert!(in_order, "{each:?}");
-    node.apply_all(raise_rules(RULES_WITH_SHARED).split_off(3)).await;
-    assert!(!node.proposer.propose(later).await.unwrap().is_denied());
 }
 
-/// Only releases that know shared keys can read an entry with the common data of many approvals.
+/// Each way into the log comes after the raise, also if all of them are used at once.
 #[tokio::test]
-async fn approvals_are_stored_together_only_under_rules_with_shared_keys() {
-    for rules in [RULES_WITH_SHARED - 1, RULES_WITH_SHARED] {
-        let node = LoneNode::with_rules(rules).await;
-        let first = node.proposer.propose(approve(KeyId([1; 32]), 1)).await.unwrap();
-        assert!(first.is_denied(), "{first:?}");
-        assert_eq!(node.proposer.appender.rules.load(Ordering::Relaxed), rules);
+async fn the_first_entry_of_a_leader_raises_the_rules() {
+    for (first_rules, has_old_entry, expected) in [
+        (Some(RULES_NEWEST), false, RULES_NEWEST),
+        (Some(RULES_NEWEST), true, RULES_PREVIOUS),
+        (Some(5), false, RULES_PREVIOUS),
+        (None, false, RULES_PREVIOUS),
+        (None, true, RULES_PREVIOUS),
+    ] {
+        let node = LoneNode::before_first_entry(first_rules).await;
+        if has_old_entry {
+            let batch = Batch::new(vec![add_key(9, Policy::default())]).unwrap();
+            node.raft.client_write(batch).await.unwrap();
+        }
+
+        let mut entries = node.state.subscribe();
+        let (one, all, note) = tokio::join!(
+            node.proposer.propose(add_key(1, shared())),
+            node.proposer.propose_all(vec![add_key(2, shared())]),
+            node.proposer.note(vec![Note::Act(Act::Backup, reason("daily"))]),
+        );
+        assert!(!one.unwrap().is_denied() && !all[0].as_ref().unwrap().is_denied() && note.is_ok());
+
+        let first = entries.recv().await.unwrap();
+        assert_eq!(first.verdicts.0.last(), Some(&Verdict::RulesRaised { rules: expected }));
+        assert_eq!(node.state.read(|applied| applied.state.rule_version()), expected);
     }
 }
 

@@ -6,6 +6,7 @@
 //! only if the leader of this term has admitted it ([`IdentityLeases`]).
 
 pub(crate) mod applied_log;
+mod first_rules;
 mod identity;
 mod notes;
 mod own_disk;
@@ -17,14 +18,15 @@ pub(crate) use trace::nanos;
 
 use crate::common::metrics::ProposalMetrics;
 use crate::consensus::leadership::{Leadership, wait_for_quorum};
+use crate::consensus::proposer::first_rules::FirstRules;
 use crate::consensus::proposer::own_disk::OwnDisk;
 use crate::consensus::proposer::reply::{PendingVerdict, VerdictSender};
 use crate::consensus::proposer::trace::ApprovalTrace;
 use crate::sessions::key_files::KeyFiles;
 use futures::future::join_all;
-use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
+use interlock_core::book::{NotUnderstood, RULES_NEWEST};
 use interlock_core::identity::Move;
-use interlock_core::{Action, Command, Denial, Epoch, Reason, State, Verdict};
+use interlock_core::{Action, Command, Reason, Verdict};
 use interlock_proto::RequestId;
 use interlock_store::{Batch, LeaderId, Raft, StateHandle, TypeConfig};
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
@@ -33,7 +35,6 @@ use openraft::raft::ClientWriteResponse;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
@@ -87,9 +88,7 @@ struct Appender {
     raft: Raft,
     own_disk: OwnDisk,
     identity: Arc<IdentityLeases>,
-    /// The newest rule version that was seen in force. Rule versions never decrease, so every node can read at least
-    /// the commands of this version.
-    rules: Arc<AtomicU32>,
+    first_rules: Arc<FirstRules>,
     state: StateHandle,
     /// See [`Proposer::by`].
     author: Option<Reason>,
@@ -99,7 +98,6 @@ struct Appender {
 #[derive(Clone)]
 pub(crate) struct Proposer {
     queue: mpsc::Sender<Waiting>,
-    state: StateHandle,
     appender: Appender,
     metrics: Arc<ProposalMetrics>,
     key_files: Arc<KeyFiles>,
@@ -113,6 +111,7 @@ impl Proposer {
         state: StateHandle,
         metrics: Arc<ProposalMetrics>,
         key_files: Arc<KeyFiles>,
+        first_rules: Option<u32>,
     ) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
@@ -120,13 +119,13 @@ impl Proposer {
             identity,
             raft,
             own_disk: OwnDisk::new(leadership.clone()),
-            rules: Arc::default(),
-            state: state.clone(),
+            first_rules: Arc::new(FirstRules::new(first_rules)),
+            state,
             author: None,
         };
         let in_flight = Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX));
         tokio::spawn(run(appender.clone(), leadership, waiting, in_flight));
-        Self { queue, state, appender, metrics, key_files }
+        Self { queue, appender, metrics, key_files }
     }
 
     pub(crate) fn identity(&self) -> &IdentityLeases {
@@ -145,10 +144,8 @@ impl Proposer {
         id: Option<RequestId>,
         command: Command,
     ) -> Result<Verdict, ProposeError> {
-        match self.submit(id, command, |waiting| self.queue.try_send(waiting).is_ok())? {
-            Submitted::Refused(denial) => Ok(Verdict::Denied(denial)),
-            Submitted::Waits(verdict) => decided(verdict, Instant::now() + VERDICT_TIMEOUT).await,
-        }
+        let verdict = self.submit(id, command, |waiting| self.queue.try_send(waiting).is_ok())?;
+        decided(verdict, Instant::now() + VERDICT_TIMEOUT).await
     }
 
     /// Proposes many commands in this order and waits for the result of each. They use the same queue and the same
@@ -170,24 +167,11 @@ impl Proposer {
         let mut verdicts = Vec::with_capacity(submitted.len());
         for verdict in submitted {
             verdicts.push(match verdict {
-                Ok(Submitted::Waits(verdict)) => decided(verdict, deadline).await,
-                Ok(Submitted::Refused(denial)) => Ok(Verdict::Denied(denial)),
+                Ok(verdict) => decided(verdict, deadline).await,
                 Err(error) => Err(error),
             });
         }
         verdicts
-    }
-
-    /// Whether this command must be checked against the state before it is proposed. Approvals avoid the check, because
-    /// reading the state can wait for `apply`. Every release understands an approval with a lease. An approval without
-    /// a lease needs the check until a rule version with shared keys was seen in force.
-    fn needs_state_check(&self, command: &Command) -> bool {
-        match command.action {
-            Action::Approve { epoch, .. } => {
-                epoch == Epoch::NONE && self.appender.rules.load(Ordering::Relaxed) < RULES_WITH_SHARED
-            }
-            _ => true,
-        }
     }
 
     fn submit(
@@ -195,26 +179,14 @@ impl Proposer {
         id: Option<RequestId>,
         command: Command,
         enqueue: impl FnOnce(Waiting) -> bool,
-    ) -> Result<Submitted, ProposeError> {
+    ) -> Result<PendingVerdict, ProposeError> {
         // This also stops a signer that has no witness, or has not learned of the hold yet.
         if matches!(command.action, Action::Approve { .. } | Action::Reserve { .. })
             && let Some(hold) = self.key_files.hold(command.key, std::time::Instant::now())
         {
             return Err(not_proposed(hold.reason));
         }
-        if self.needs_state_check(&command) {
-            let readable = self.state.read(|applied| {
-                self.appender.rules.store(applied.state.rule_version(), Ordering::Relaxed);
-                check_understood(&applied.state, &command)?;
-                Ok(applied.state.book().check_readable(&command))
-            })?;
-            match readable {
-                Ok(()) => {}
-                Err(denial) if self.appender.raft.is_leader() => return Ok(Submitted::Refused(denial)),
-                // The node may be behind, and not know the rules in force.
-                Err(denial) => return Err(not_proposed(denial)),
-            }
-        }
+        check_understood(&command)?;
         let (answer, mut verdict) = reply::open(&self.metrics, &command);
         verdict.trace = ApprovalTrace::begin(id, &command);
         if !enqueue(Waiting { command, answer }) {
@@ -222,14 +194,8 @@ impl Proposer {
                 "overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry"
             )));
         }
-        Ok(Submitted::Waits(verdict))
+        Ok(verdict)
     }
-}
-
-/// A command that waits for its result, or a refusal by the rules in force.
-enum Submitted {
-    Refused(Denial),
-    Waits(PendingVerdict),
 }
 
 /// Waits for the result until `deadline`. Without a result, the outcome is unknown.
@@ -245,13 +211,7 @@ impl Proposer {
     /// Proposes commands that belong together. They do not wait in the queue, and share one entry or as few as
     /// possible. Returns one result for each command, in order.
     pub(crate) async fn propose_all(&self, commands: Vec<Command>) -> Vec<Result<Verdict, ProposeError>> {
-        let understood = self.state.read(|applied| {
-            commands.iter().try_for_each(|command| {
-                check_understood(&applied.state, command)?;
-                applied.state.book().check_readable(command).map_err(not_proposed)
-            })
-        });
-        if let Err(error) = understood {
+        if let Err(error) = commands.iter().try_for_each(check_understood) {
             return commands.iter().map(|_| Err(error.clone())).collect();
         }
         let open = |command| {
@@ -280,14 +240,14 @@ impl Proposer {
     }
 }
 
-fn check_understood(state: &State, command: &Command) -> Result<(), ProposeError> {
-    // This check is stricter than the log needs. The command must be understood in every state in which it may be
-    // applied.
-    let understood = match command.action {
-        Action::RaiseRules { rules, .. } if rules > RULES_NEWEST => Err(NotUnderstood { asked: rules }),
-        _ => state.book().understands(command),
-    };
-    understood.map_err(not_proposed)
+/// This check is stricter than the log needs. The command must be understood in every state in which it may be applied.
+fn check_understood(command: &Command) -> Result<(), ProposeError> {
+    match command.action {
+        Action::RaiseRules { rules, .. } if rules > RULES_NEWEST => {
+            Err(not_proposed(NotUnderstood { asked: rules }))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Limits how many batches are open at the same time.
@@ -363,13 +323,17 @@ async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
 /// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
 /// commands need more than one batch, the last batch frees it.
 async fn send_all(appender: Appender, waiting: Vec<Waiting>, unsynced: &mut Option<OwnedSemaphorePermit>) {
+    if let Err(error) = appender.ensure_first_rules().await {
+        return answer_all(waiting.into_iter().map(|item| item.answer).collect(), Err(error));
+    }
+
     let stamp = appender.stamp();
-    let Appender { raft, own_disk, identity, rules, .. } = appender;
+    let Appender { raft, own_disk, identity, .. } = appender;
     let leader = identity.leadership();
     let (mut commands, mut sent) = admit_all(&identity, leader, waiting);
     while !sent.is_empty() {
         let begun = Instant::now();
-        let batch = Batch::of_front(&mut commands, rules.load(Ordering::Relaxed), stamp.clone());
+        let batch = Batch::of_front(&mut commands, Some(stamp.clone()));
         // A command that cannot be encoded is rejected alone.
         let rest = sent.split_off(batch.as_ref().map_or(1, |batch| batch.commands().len()));
         let these = std::mem::replace(&mut sent, rest);

@@ -9,10 +9,9 @@ use openraft::async_runtime::WatchReceiver as _;
 #[test]
 fn what_this_program_does_not_understand_never_enters_the_log() {
     let cluster = ClusterId([1; 16]);
-    let state = State::genesis(cluster);
     let raise = |rules| {
         let action = Action::RaiseRules { expected_rules: 1, rules };
-        check_understood(&state, &Command { cluster, key: KeyId::of_cluster(cluster), action })
+        check_understood(&Command { cluster, key: KeyId::of_cluster(cluster), action })
     };
     assert_eq!(raise(RULES_NEWEST), Ok(()));
     let refused = raise(RULES_NEWEST + 1).unwrap_err();
@@ -93,8 +92,14 @@ async fn a_proposal_does_not_wait_for_the_answers_to_earlier_ones() {
     let raft = node.raft.clone();
     let state =
         raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.handle()))).await.unwrap();
-    let proposer =
-        Proposer::start(raft.clone(), Leadership::new(raft.clone()), state, Arc::default(), Arc::default());
+    let proposer = Proposer::start(
+        raft.clone(),
+        Leadership::new(raft.clone()),
+        state,
+        Arc::default(),
+        Arc::default(),
+        None,
+    );
     let appended = || raft.metrics().borrow_watched().last_log_index.unwrap_or(0);
     let (before, mut callers) = (appended(), Vec::new());
     for asked in 1..=PROPOSALS {
@@ -132,18 +137,17 @@ impl Stuck {
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
         let own_disk = OwnDisk::new(Leadership::new(raft.clone()));
         let appender =
-            Appender { identity, raft, own_disk, rules: Arc::default(), state: state.clone(), author: None };
+            Appender { identity, raft, own_disk, first_rules: Arc::default(), state, author: None };
         let in_flight = Arc::new(Semaphore::new(1));
         let slot = Arc::clone(&in_flight).acquire_owned().await.unwrap();
         tokio::spawn(run(appender.clone(), Leadership::new(appender.raft.clone()), waiting, in_flight));
-        let proposer =
-            Proposer { queue, state, appender, metrics: Arc::default(), key_files: Arc::default() };
+        let proposer = Proposer { queue, appender, metrics: Arc::default(), key_files: Arc::default() };
         Stuck { node, _files: files, proposer, slot }
     }
 
     /// Frees the slot and proposes one more command. Returns how many commands are in the first applied batch.
     async fn applied_with_one_more(self) -> usize {
-        let mut applied = self.proposer.state.subscribe();
+        let mut applied = self.proposer.appender.state.subscribe();
         drop(self.slot);
         let verdict =
             eventually("a verdict", async || self.proposer.propose(denied(ClusterId([1; 16]))).await.ok());

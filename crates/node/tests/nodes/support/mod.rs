@@ -9,7 +9,6 @@ pub(crate) mod signer;
 pub(crate) mod transcript;
 
 use interlock_core::ClusterId;
-use interlock_core::book::RULES_NEWEST;
 use interlock_disk::{Disk as _, RealDisk};
 use interlock_node::config::{
     Failover, LeaderFollows, Limits, Listen, Member, Metrics, NodeConfig, Storage, Timing, TlsFiles,
@@ -58,8 +57,7 @@ fn config(dir: &Path, authority: &Authority, member: &Member, founders: Vec<Memb
             plain_http: false,
             https: None,
         },
-        // As in the files of `interlock setup`.
-        raise_rules_to: (!founders.is_empty()).then_some(RULES_NEWEST),
+        raise_rules_to: None,
         member: founders,
         peer_override: Vec::new(),
         timing: TIMING,
@@ -80,8 +78,6 @@ pub(crate) struct Cluster {
     pub(crate) authority: Authority,
     pub(crate) configs: Vec<NodeConfig>,
     pub(crate) nodes: Vec<Option<RunningNode>>,
-    /// All founding members have run together.
-    is_founded: bool,
     dir: NodeFiles,
 }
 
@@ -112,7 +108,7 @@ impl Cluster {
             assert_eq!(format(config, Some(id)).unwrap(), id);
         }
         let nodes = configs.iter().map(|_| None).collect();
-        Self { id, authority, configs, nodes, is_founded: false, dir }
+        Self { id, authority, configs, nodes, dir }
     }
 
     /// Formats a further node that can join later. For every node, the index is the ID minus one.
@@ -132,15 +128,7 @@ impl Cluster {
 
     /// Formats and starts three nodes.
     pub(crate) async fn running() -> Self {
-        Self::running_with_rules(RULES_NEWEST).await
-    }
-
-    /// Only for a test about rule versions.
-    pub(crate) async fn running_with_rules(rules: u32) -> Self {
         let mut cluster = Self::formatted();
-        for config in &mut cluster.configs {
-            config.raise_rules_to = Some(rules);
-        }
         for index in 0..3 {
             cluster.start(index).await;
         }
@@ -156,23 +144,6 @@ impl Cluster {
             Err(error) => panic!("{error}"),
         });
         self.nodes[index] = Some(node.await);
-
-        if !self.is_founded && self.nodes.iter().all(Option::is_some) {
-            self.wait_for_rules().await;
-            self.is_founded = true;
-        }
-    }
-
-    /// Waits until each node has the rule version of its configuration. A key that is added earlier would differ.
-    pub(crate) async fn wait_for_rules(&self) {
-        for (index, config) in self.configs.iter().enumerate() {
-            let Some(rules) = config.raise_rules_to else { continue };
-            eventually("the configured rule version", async || {
-                let status = self.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
-                (status.into_inner().rule_version? >= rules).then_some(())
-            })
-            .await;
-        }
     }
 
     pub(crate) async fn stop(&mut self, index: usize) {
