@@ -208,6 +208,7 @@ impl World {
                 to: other,
                 reason: reason(),
                 grounds: None,
+                cause: None,
             })),
             12 | 13 => {
                 let give_back = self.give_back(chance).filter(|_| chance.below(3) > 0);
@@ -252,7 +253,7 @@ impl World {
                 let claim = Claim::Cometbft(CometbftClaim { floor_height, signed });
                 Action::Import { expected_version, claim, jump_confirmed: false, reason }
             }
-            1 => Action::Freeze { expected_version, reason },
+            1 => Action::Freeze { expected_version, reason, note: None },
             2 => Action::Unfreeze { expected_version, reason },
             3 => {
                 let all = [holder(0).signer, holder(1).signer];

@@ -78,8 +78,13 @@ impl Probe<'_> {
         if self.record()?.holder.as_ref() == Some(&me) {
             self.apply(Action::Release { holder: me.clone(), epoch, give_back: None });
         }
-        match self.apply(Action::Handover { expected_epoch: epoch, to: me, reason: reason(), grounds: None })
-        {
+        match self.apply(Action::Handover {
+            expected_epoch: epoch,
+            to: me,
+            reason: reason(),
+            grounds: None,
+            cause: None,
+        }) {
             Verdict::Granted(grant) => Some(grant.epoch.0),
             _ => None,
         }

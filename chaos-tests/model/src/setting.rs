@@ -260,9 +260,11 @@ pub(crate) fn command(setting: &Setting, tables: &Tables, request: &Request) -> 
         Ask::Handover { to, expected_epoch } => {
             let (to, reason) = (holder(*to), reason());
             let grounds = (setting.budget.pauses > 0).then_some(Grounds::Automatic);
-            Action::Handover { expected_epoch: Epoch(*expected_epoch), to, reason, grounds }
+            Action::Handover { expected_epoch: Epoch(*expected_epoch), to, reason, grounds, cause: None }
         }
-        Ask::Freeze { version } => Action::Freeze { expected_version: *version, reason: reason() },
+        Ask::Freeze { version } => {
+            Action::Freeze { expected_version: *version, reason: reason(), note: None }
+        }
         Ask::Unfreeze { version } => Action::Unfreeze { expected_version: *version, reason: reason() },
         Ask::Pause { version } => automation(*version, Some(reason())),
         Ask::Resume { version } => automation(*version, None),

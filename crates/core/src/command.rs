@@ -2,6 +2,8 @@
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
 use crate::announcement::{Announcement, Step};
+use crate::cause::MoveCause;
+use crate::freeze::FreezeNote;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
 use crate::key::{ChainIdentity, Policy, PublicKey};
@@ -63,6 +65,9 @@ pub enum Action {
         /// The grounds, if there are any besides an operator's order.
         #[n(3)]
         grounds: Option<Grounds>,
+        /// `None` before rule version 10. Ask [`Action::move_cause`].
+        #[n(4)]
+        cause: Option<MoveCause>,
     },
     /// Asks to sign one payload.
     #[n(4)]
@@ -82,6 +87,9 @@ pub enum Action {
         expected_version: u64,
         #[n(1)]
         reason: Reason,
+        /// `None` before rule version 10. Ask [`crate::Freeze::of`].
+        #[n(2)]
+        note: Option<Box<FreezeNote>>,
     },
     /// Ends a freeze. The key can sign again.
     #[n(6)]

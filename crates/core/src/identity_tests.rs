@@ -12,7 +12,7 @@ fn at(ms: u64) -> Duration {
 }
 
 fn handover(epoch: u64, grounds: Option<Grounds>) -> Action {
-    Action::Handover { expected_epoch: Epoch(epoch), to: holder(2), reason: reason(), grounds }
+    Action::Handover { expected_epoch: Epoch(epoch), to: holder(2), reason: reason(), grounds, cause: None }
 }
 
 /// Leader since time 0. The record: process 1 holds the lease with epoch 3 for 8 s.
@@ -110,8 +110,13 @@ fn a_lease_that_nobody_holds_and_one_of_the_sign_path_move_at_once() {
     }
     let acquire = Action::Acquire { holder: holder(2), expected_epoch: Epoch(3) };
     assert_eq!(gate.admit(TERM, KEY, Some(&free), &acquire, at(1)), Ok(None));
-    let to_holder =
-        Action::Handover { expected_epoch: Epoch(3), to: holder(1), reason: reason(), grounds: None };
+    let to_holder = Action::Handover {
+        expected_epoch: Epoch(3),
+        to: holder(1),
+        reason: reason(),
+        grounds: None,
+        cause: None,
+    };
     assert_eq!(gate.admit(TERM, KEY, Some(&held), &to_holder, at(1)), Ok(None));
     assert_eq!(gate.admit(TERM, KEY, Some(&held), &handover(2, None), at(1)), Ok(None), "refused by R21");
 }

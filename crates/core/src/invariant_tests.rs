@@ -53,6 +53,7 @@ pub(crate) fn record() -> KeyRecord {
         is_starting: false,
         freezes_by_default: false,
         explained_height: None,
+        freeze_note: None,
         primary: None,
     }
 }

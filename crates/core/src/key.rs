@@ -367,6 +367,9 @@ pub struct KeyRecord {
     /// An outage explains this height, so R13 counts from it.
     #[n(19)]
     pub explained_height: Option<u64>,
+    /// Invariant: only while the key is frozen. Ask [`Self::freeze`].
+    #[n(20)]
+    pub freeze_note: Option<Box<crate::FreezeNote>>,
 }
 
 /// See [`KeyRecord::primary`].

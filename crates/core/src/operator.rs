@@ -7,6 +7,7 @@
 use crate::book::quarantined;
 use crate::denial::Denial;
 use crate::ethereum;
+use crate::freeze::FreezeNote;
 use crate::intent::Claim;
 use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy, Primary, Protocol};
 use crate::key::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, SIGNERS_PER_KEY_MAX, WINDOW_HEIGHTS_MAX};
@@ -45,19 +46,30 @@ pub(crate) fn finish_change(record: &mut KeyRecord) -> Verdict {
     Verdict::Changed { version: record.version }
 }
 
-fn set_state(record: &mut KeyRecord, expected_version: u64, state: KeyState) -> Result<Verdict, Denial> {
-    if record.state == state {
+/// The note belongs to one freeze. So each new state replaces it.
+fn set_state(
+    record: &mut KeyRecord,
+    expected_version: u64,
+    state: KeyState,
+    note: Option<Box<FreezeNote>>,
+) -> Result<Verdict, Denial> {
+    if record.state == state && record.freeze_note == note {
         return Ok(already_done(record));
     }
     check_version(record, expected_version)?;
-    record.state = state;
+    (record.state, record.freeze_note) = (state, note);
     Ok(finish_change(record))
 }
 
-pub(crate) fn freeze(record: &mut KeyRecord, expected: u64, reason: &Reason) -> Result<Verdict, Denial> {
+pub(crate) fn freeze(
+    record: &mut KeyRecord,
+    expected: u64,
+    reason: &Reason,
+    note: &Option<Box<FreezeNote>>,
+) -> Result<Verdict, Denial> {
     check_not_retired(record)?;
     let state = frozen(&record.state, reason);
-    set_state(record, expected, state)
+    set_state(record, expected, state, note.clone())
 }
 
 fn frozen(state: &KeyState, reason: &Reason) -> KeyState {
@@ -77,7 +89,7 @@ pub(crate) fn unfreeze(record: &mut KeyRecord, expected: u64) -> Result<Verdict,
         }
         _ => KeyState::Active,
     };
-    set_state(record, expected, state)
+    set_state(record, expected, state, None)
 }
 
 /// A key that is also frozen stays frozen.
@@ -133,6 +145,7 @@ pub(crate) fn retire(record: &mut KeyRecord, expected: u64, reason: &Reason) -> 
     }
     check_version(record, expected)?;
     record.state = KeyState::Retired { reason: reason.clone() };
+    record.freeze_note = None;
     let verdict = finish_change(record);
     record.holder = None;
     Ok(verdict)
@@ -172,6 +185,7 @@ pub(crate) fn set_policy(
         // Replace the reason of an older freeze too: the operator who unfreezes the key must read what is missing.
         let missing = Reason::parse(SIGNED_UNSEEN).unwrap_or_else(|_| reason.clone());
         record.state = frozen(&record.state, &missing);
+        record.freeze_note = None;
     }
     record.policy = policy;
     let verdict = finish_change(record);

@@ -25,7 +25,7 @@ fn floor(height: u64) -> Claim {
 
 /// Each command that can change an active record.
 const CHANGES: [(&str, Change); 5] = [
-    ("freeze", |record, version| freeze(record, version, &reason())),
+    ("freeze", |record, version| freeze(record, version, &reason(), &None)),
     ("retire", |record, version| retire(record, version, &reason())),
     ("policy", |record, version| set_policy(record, version, Policy::default(), &reason(), OldRules::none())),
     ("signers", |record, version| set_signers(record, version, &[signer("alpha"), signer("beta")])),
@@ -85,7 +85,7 @@ fn a_retired_key_is_changed_by_nothing() {
 #[test]
 fn the_version_never_wraps() {
     let mut record = KeyRecord { version: u64::MAX, ..record_with_window() };
-    assert_eq!(freeze(&mut record, u64::MAX, &reason()), Ok(Verdict::Changed { version: u64::MAX }));
+    assert_eq!(freeze(&mut record, u64::MAX, &reason(), &None), Ok(Verdict::Changed { version: u64::MAX }));
 }
 
 /// The jump of an import is counted from the highest height that may have been signed. Here, this is the end of the

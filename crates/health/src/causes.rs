@@ -84,8 +84,7 @@ fn link_site(problems: &mut Vec<Problem>, site: &str, parts: &[&Subject]) {
 
     let text = format!("it is unreachable, with {}", first_few(parts, ", "));
     let lasted = gone.iter().filter_map(|it| it.lasted).max();
-    let mut cause =
-        Problem::of(Kind::SiteDown, &Subject::Other(format!("site {site}")), text).lasting(lasted);
+    let mut cause = Problem::of(Kind::SiteDown, &Subject::Site(site.to_string()), text).lasting(lasted);
     if gone.iter().all(|part| part.is_announced) {
         cause.announce();
     }

@@ -39,7 +39,7 @@ pub fn assess_upkeep(trail: &TrailHead, now_ms: u64) -> Vec<Problem> {
             "has expired".to_owned()
         };
         let text = format!("the certificate {when}: renew it and use the new one, or revoke it");
-        Some(Problem::new(severity, Kind::CertificateExpires, &Subject::Other(owner.to_string()), text))
+        Some(Problem::new(severity, Kind::CertificateExpires, &Subject::Owner(owner.to_string()), text))
     });
     certificates.chain(assess_backups(trail, now_ms)).collect()
 }

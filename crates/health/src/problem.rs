@@ -2,9 +2,8 @@
 
 use crate::kind::Kind;
 use crate::new_key::INSTALLATION_TIME;
-use interlock_core::{KeyId, KeyName, SignerId};
-use sha2::{Digest as _, Sha256};
-use std::fmt;
+pub use interlock_core::events::Subject;
+use interlock_core::KeyName;
 use std::time::Duration;
 
 /// How serious a problem is, from worst to best.
@@ -35,72 +34,6 @@ impl Severity {
             Self::Unknown => "unknown",
             Self::Advice => "advice",
             Self::Well => "well",
-        }
-    }
-}
-
-/// The part that has a problem.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Subject {
-    Cluster,
-    Node(u64),
-    Signer(SignerId),
-    Key(KeyName, KeyId),
-    /// Keys with the same kind of problem that are only counted.
-    MoreKeys(usize),
-    /// Such as `site par`, or `operator ops`.
-    Other(String),
-}
-
-impl Subject {
-    /// Reads its text form. `key` is its ID, if it is a key.
-    pub fn parse(text: &str, key: KeyId) -> Self {
-        let known = match text.rsplit_once(' ') {
-            Some(("guard", "cluster")) => Some(Self::Cluster),
-            Some(("guard node", id)) => id.parse().ok().map(Self::Node),
-            Some(("signer", name)) => name.parse().ok().map(Self::Signer),
-            Some(("key", name)) => name.parse().ok().map(|name| Self::Key(name, key)),
-            Some((count, _)) => {
-                count.strip_suffix(" more").and_then(|it| it.parse().ok()).map(Self::MoreKeys)
-            }
-            None => None,
-        };
-        known.unwrap_or_else(|| Self::Other(text.to_owned()))
-    }
-
-    /// Its text form, without a number that changes while a problem lasts.
-    pub fn stable_name(&self) -> String {
-        if let Self::MoreKeys(_) = self { "more keys".to_owned() } else { self.to_string() }
-    }
-
-    /// The ID of a key, or the digest of another subject. The log stores it.
-    pub fn id(&self) -> KeyId {
-        match self {
-            Self::Key(_, key) => *key,
-            other => KeyId(Sha256::digest(other.stable_name()).into()),
-        }
-    }
-
-    pub fn key_name(&self) -> Option<&KeyName> {
-        if let Self::Key(name, _) = self { Some(name) } else { None }
-    }
-
-    /// How many parts it stands for.
-    pub fn count(&self) -> usize {
-        if let Self::MoreKeys(count) = self { *count } else { 1 }
-    }
-}
-
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Cluster => f.write_str("guard cluster"),
-            Self::Node(id) => write!(f, "guard node {id}"),
-            Self::Signer(name) => write!(f, "signer {name}"),
-            Self::Key(name, _) => write!(f, "key {name}"),
-            Self::Other(text) => f.write_str(text),
-            Self::MoreKeys(1) => f.write_str("1 more key"),
-            Self::MoreKeys(count) => write!(f, "{count} more keys"),
         }
     }
 }

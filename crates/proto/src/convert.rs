@@ -140,7 +140,7 @@ pub fn encoded_bytes<T: prost::Message>(message: &T) -> usize {
 }
 
 pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
-    let (state, state_reason) = (record.state.name().as_str(), state_reason(&record.state));
+    let (state, state_reason) = (record.state.name().as_str(), state_reason(record));
     let last = record.watermark.cometbft().and_then(|watermark| watermark.last);
     let payload = last.and_then(LastApproved::payload);
     v1::Key {
@@ -228,12 +228,12 @@ pub fn automation_to_wire(settings: &Settings) -> v1::Automation {
     v1::Automation { paused, version: settings.automation_version(), in_maintenance }
 }
 
-fn state_reason(state: &KeyState) -> String {
-    match state {
+/// The API has the note of a freeze in its reason. `key freeze-all` and `key export` look for it there.
+fn state_reason(record: &KeyRecord) -> String {
+    match &record.state {
         KeyState::Active => String::new(),
-        KeyState::Frozen { reason } | KeyState::Quarantined { reason, .. } | KeyState::Retired { reason } => {
-            reason.to_string()
-        }
+        KeyState::Frozen { reason } => interlock_core::Freeze::of(reason, &record.freeze_note).to_text(),
+        KeyState::Quarantined { reason, .. } | KeyState::Retired { reason } => reason.to_string(),
     }
 }
 

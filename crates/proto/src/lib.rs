@@ -7,7 +7,6 @@
 mod claims;
 mod convert;
 mod counted;
-pub mod freeze_note;
 mod health;
 mod holder_signature;
 mod identity;
@@ -63,9 +62,6 @@ pub use witness::{
     standing_from_wire, validator_standing_from_wire, validator_standing_to_wire, watched_node_from_wire,
     watched_node_to_wire,
 };
-
-/// The event of `key export` has this text before the name of the key. The event trail stores it.
-pub const EXPORT_OF_KEY: &str = "the signing history of key ";
 
 /// Most keys of one `AddKeys` or `ImportClaims`.
 pub const CHANGES_MAX: usize = 1000;

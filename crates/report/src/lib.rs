@@ -11,7 +11,6 @@ mod views;
 pub use error::{AuditError, require_undamaged};
 pub use report::Report;
 pub use report::choice::KeyChoice;
-pub use report::entry::{DRILL_MARK, DRILL_REASON};
 pub use report::period::{Period, PeriodError, TimeError, rfc3339};
 pub use report::view::{ReportView, render};
 pub use times::time_of;

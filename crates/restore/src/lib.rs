@@ -188,9 +188,11 @@ fn new_record(
             Some(StateName::Retired) => {
                 apply(floor.key, &|expected_version, reason| Action::Retire { expected_version, reason })?
             }
-            Some(StateName::Frozen) => {
-                apply(floor.key, &|expected_version, reason| Action::Freeze { expected_version, reason })?
-            }
+            Some(StateName::Frozen) => apply(floor.key, &|expected_version, reason| Action::Freeze {
+                expected_version,
+                reason,
+                note: None,
+            })?,
             Some(StateName::Active | StateName::Quarantined) | None => {}
         }
     }

@@ -247,7 +247,7 @@ fn a_source_that_does_not_fit_is_refused_also_behind_one_that_does() {
 #[test]
 fn a_frozen_or_quarantined_key_needs_a_source_and_gets_its_floor() {
     let add = cometbft("val", "a");
-    let freeze = Action::Freeze { expected_version: 1, reason: Reason::parse("works").unwrap() };
+    let freeze = Action::Freeze { expected_version: 1, reason: Reason::parse("works").unwrap(), note: None };
     let frozen = state(&[add.clone(), Command { action: freeze, ..add.clone() }]);
     let quarantined = restored_record(&frozen, ClusterId([3; 16]), &[head("a", 76)], "lost").unwrap();
     for state in [frozen, quarantined] {

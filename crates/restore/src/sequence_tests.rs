@@ -208,7 +208,10 @@ impl World {
         };
         let holder = Holder { signer: SIGNERS[signer].parse().unwrap(), incarnation: Incarnation([1; 16]) };
         let reason = "failover".parse().unwrap();
-        self.apply(key.id(), Action::Handover { expected_epoch, to: holder.clone(), reason, grounds: None });
+        self.apply(
+            key.id(),
+            Action::Handover { expected_epoch, to: holder.clone(), reason, grounds: None, cause: None },
+        );
         let epoch = self.state.key(key.id()).unwrap().epoch;
         self.apply(key.id(), Action::Approve { holder, epoch, intent: key.intent(height, payload) })
     }

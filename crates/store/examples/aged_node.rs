@@ -148,19 +148,17 @@ impl Node {
                     to: holder.clone(),
                     reason,
                     grounds: Some(Grounds::Automatic),
+                    cause: None,
                 },
             );
             self.act(key, Action::Reserve { holder, epoch: Epoch(0), height: 1, up_to_height: 2 });
 
+            let subject = interlock_core::events::Subject::Key("validator-10".parse()?, key);
             let alarm = |is_open| AlarmRecord {
-                id: (key, "no_standby".to_owned()),
-                subject: "key validator-10".to_owned(),
-                severity: "warning".to_owned(),
-                text: "no standby is ready".to_owned(),
                 raised_at_ms: Some(self.seconds * 1000),
                 cause: Some((key, "site_down".to_owned())),
                 is_open,
-                is_delivered: false,
+                ..AlarmRecord::open((key, "no_standby".to_owned()), &subject, "warning", "no standby is ready")
             };
             self.apply(None, [true, false].map(|is_open| Note::Alarm(Box::new(alarm(is_open)))).into());
         }

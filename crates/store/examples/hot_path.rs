@@ -42,7 +42,8 @@ fn add(state: &mut State, number: u64) -> KeyId {
         old_cluster: None,
     };
     let reason = Reason::parse("bench").unwrap();
-    let handover = Action::Handover { expected_epoch: Epoch(0), to: holder(), reason, grounds: None };
+    let handover =
+        Action::Handover { expected_epoch: Epoch(0), to: holder(), reason, grounds: None, cause: None };
     for (item, action) in [Action::AddKey(add), handover].into_iter().enumerate() {
         let at = LogPosition { log_index: number + 1, item: item as u32 };
         let verdict = state.apply(at, &Command { cluster: CLUSTER, key, action });

@@ -68,8 +68,11 @@ mod tests {
 
     #[test]
     fn a_freeze_and_a_witness_that_saw_nothing_each_fail_the_run() {
-        let action =
-            Action::Freeze { expected_version: 1, reason: Reason::parse("witness: a vote").unwrap() };
+        let action = Action::Freeze {
+            expected_version: 1,
+            reason: Reason::parse("witness: a vote").unwrap(),
+            note: None,
+        };
         let cluster = ClusterId([1; 16]);
         let command = Command { cluster, key: KeyId::of_cluster(cluster), action };
         let what = crate::trail::item(&command, &Verdict::Changed { version: 2 }).unwrap();

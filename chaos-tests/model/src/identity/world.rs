@@ -103,6 +103,7 @@ impl IdentitySetting {
             is_starting: false,
             freezes_by_default: false,
             explained_height: None,
+            freeze_note: None,
             primary: None,
         }
     }
@@ -143,7 +144,7 @@ impl Change {
 
     pub(super) fn handover(expected: u8, to: u8, grounds: Grounds) -> Action {
         let (expected_epoch, to) = (Epoch(expected.into()), agent(to));
-        Action::Handover { expected_epoch, to, reason: reason(), grounds: Some(grounds) }
+        Action::Handover { expected_epoch, to, reason: reason(), grounds: Some(grounds), cause: None }
     }
 }
 

@@ -308,7 +308,7 @@ impl FakeGuard {
         let expected_epoch = self.shared.inner().state.key(key).unwrap().epoch;
         let to = Holder { signer: SignerId::parse(signer).unwrap(), incarnation };
         let reason = Reason::parse("test").unwrap();
-        let action = Action::Handover { expected_epoch, to, reason, grounds: None };
+        let action = Action::Handover { expected_epoch, to, reason, grounds: None, cause: None };
         let verdict = self.shared.apply(&Command { cluster: self.cluster(), key, action });
         assert!(!verdict.is_denied(), "{verdict:?}");
     }
@@ -320,7 +320,10 @@ impl FakeGuard {
 
     pub fn freeze(&self, key: KeyId) {
         let expected_version = self.shared.inner().state.key(key).unwrap().version;
-        self.change(key, Action::Freeze { expected_version, reason: Reason::parse("test").unwrap() });
+        self.change(
+            key,
+            Action::Freeze { expected_version, reason: Reason::parse("test").unwrap(), note: None },
+        );
     }
 
     pub fn unfreeze(&self, key: KeyId) {

@@ -381,7 +381,7 @@ impl Guard for Service {
             let Some(record) = state.key(key).filter(is_idle) else { continue };
             if report.freeze {
                 let reason = Reason::parse("witness: live without an approval").unwrap();
-                let action = Action::Freeze { expected_version: record.version, reason };
+                let action = Action::Freeze { expected_version: record.version, reason, note: None };
                 self.shared.apply(&Command { cluster: state.cluster(), key, action });
             }
             answer.foreign_key_ids.push(id);

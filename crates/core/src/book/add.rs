@@ -108,6 +108,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         is_starting: false,
         freezes_by_default: false,
         explained_height: None,
+        freeze_note: None,
         primary: None,
     }
 }

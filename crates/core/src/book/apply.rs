@@ -199,7 +199,7 @@ fn change(
         Action::Release { holder, epoch, give_back } => {
             lease::release(record, holder, *epoch, give_back.as_ref(), old)
         }
-        Action::Handover { expected_epoch, to, reason: _, grounds } => {
+        Action::Handover { expected_epoch, to, reason: _, grounds, cause: _ } => {
             check_active(record)?;
             lease::handover(record, to, *expected_epoch, grounds.as_ref(), settings)
         }
@@ -209,7 +209,9 @@ fn change(
             lease::check_holder(record, holder, *epoch)?;
             signing::reserve(record, context(*epoch), *height, *up_to_height)
         }
-        Action::Freeze { expected_version, reason } => operator::freeze(record, *expected_version, reason),
+        Action::Freeze { expected_version, reason, note } => {
+            operator::freeze(record, *expected_version, reason, note)
+        }
         Action::Unfreeze { expected_version, reason: _ } => operator::unfreeze(record, *expected_version),
         Action::Import { expected_version, claim, jump_confirmed, reason: _ } => {
             operator::import(record, *expected_version, claim, *jump_confirmed, old)

@@ -9,6 +9,7 @@ mod epochs;
 mod head;
 mod pages;
 mod quota;
+mod subject;
 
 pub use account::Account;
 pub use blocks::ChainRecord;
@@ -17,11 +18,12 @@ pub use epochs::{
 };
 pub use head::{Recorded, TrailHead, TrailView};
 pub use pages::{Link, Outline, Page, PageLabel};
+pub use subject::Subject;
 
 use crate::witness::{Block, Run, Standing};
 use crate::{Action, AuditChain, Command, Epoch, Intent, KeyId, KeyName, LogPosition, Reason, Rule, Verdict};
 use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use minicbor::{Decode, Encode};
@@ -115,8 +117,9 @@ pub struct AlarmRecord {
     /// The ID of its key, or a digest of another subject, and its kind.
     #[n(0)]
     pub id: (KeyId, String),
+    /// For people. Programs ask [`Self::subject`].
     #[n(1)]
-    pub subject: String,
+    pub subject_text: String,
     #[n(2)]
     pub severity: String,
     #[n(3)]
@@ -131,6 +134,30 @@ pub struct AlarmRecord {
     /// The receivers of the webhook have got its start, and not yet its end.
     #[n(7)]
     pub is_delivered: bool,
+    /// `None` before rule version 10.
+    #[n(8)]
+    pub typed_subject: Option<Subject>,
+    /// See [`Self::incident_subject`]. `None` before rule version 10.
+    #[n(9)]
+    pub typed_incident: Option<Subject>,
+}
+
+impl AlarmRecord {
+    /// An alarm that is open, and follows from no other one.
+    pub fn open(id: (KeyId, String), subject: &Subject, severity: &str, text: &str) -> Self {
+        Self {
+            id,
+            subject_text: subject.to_string(),
+            severity: severity.to_string(),
+            text: text.to_string(),
+            raised_at_ms: None,
+            cause: None,
+            is_open: true,
+            is_delivered: false,
+            typed_subject: Some(subject.clone()),
+            typed_incident: None,
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]

@@ -182,6 +182,7 @@ fn a_frozen_key_that_leaves_its_identity_lease_without_a_history_is_frozen_and_q
     operate(&mut machine, GENERIC, |expected_version| Action::Freeze {
         expected_version,
         reason: reason("sold"),
+        note: None,
     });
     let policy = Policy::default();
     operate(&mut machine, GENERIC, |expected_version| Action::SetPolicy {
@@ -250,6 +251,7 @@ fn a_record_has_only_the_marks_that_its_rule_version_knows() {
         operate(&mut machine, GENERIC, |expected_version| Action::Freeze {
             expected_version,
             reason: reason(""),
+            note: None,
         });
         operate(&mut machine, GENERIC, |expected_version| Action::Unfreeze {
             expected_version,

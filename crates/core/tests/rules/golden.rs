@@ -34,11 +34,17 @@ fn rules_1() -> Machine {
     for (key, message) in messages(5) {
         accepted(machine.ask_key(key, message));
     }
-    accepted(machine.act(4, Action::Freeze { expected_version: 1, reason: reason("alarm") }));
+    accepted(machine.act(4, Action::Freeze { expected_version: 1, reason: reason("alarm"), note: None }));
     accepted(machine.act(5, Action::Retire { expected_version: 1, reason: reason("sold") }));
     accepted(machine.act(6, Action::Release { holder: holder(0, 1), epoch: Epoch(1), give_back: None }));
     let to = holder(1, 1);
-    let handover = Action::Handover { expected_epoch: Epoch(1), to, reason: reason("drill"), grounds: None };
+    let handover = Action::Handover {
+        expected_epoch: Epoch(1),
+        to,
+        reason: reason("drill"),
+        grounds: None,
+        cause: None,
+    };
     accepted(machine.act(7, handover));
     let signers = vec![signer(2), signer(0)];
     accepted(machine.act(7, Action::SetSigners { expected_version: 1, signers, reason: reason("") }));
@@ -91,7 +97,13 @@ fn rules_3() -> Machine {
         (1, holder(1, 2), Some(Grounds::Fenced(reason("unplugged")))),
     ];
     for (epoch, to, grounds) in moves {
-        let handover = Action::Handover { expected_epoch: Epoch(epoch), to, reason: reason("dead"), grounds };
+        let handover = Action::Handover {
+            expected_epoch: Epoch(epoch),
+            to,
+            reason: reason("dead"),
+            grounds,
+            cause: None,
+        };
         accepted(machine.act(11, handover));
     }
     let pause = |expected_version, paused| Action::SetAutomation {

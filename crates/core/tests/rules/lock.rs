@@ -28,7 +28,16 @@ fn decide(policy: Policy, asker: Asker, at: Position, block: u8) -> Rule {
     let (who, epoch) = if new_epoch { (holder(1, 1), Epoch(2)) } else { (holder(0, 1), Epoch(1)) };
     if new_epoch {
         let reason = Reason::parse("swap").unwrap();
-        machine.act(0, Action::Handover { expected_epoch: Epoch(1), to: who.clone(), reason, grounds: None });
+        machine.act(
+            0,
+            Action::Handover {
+                expected_epoch: Epoch(1),
+                to: who.clone(),
+                reason,
+                grounds: None,
+                cause: None,
+            },
+        );
     }
     let node = if matches!(asker, Asker::OtherNode | Asker::OtherNodeAndEpoch) { "n2" } else { "n1" };
     let intent = Intent::Cometbft(intent(at, block, 10, node));

@@ -24,6 +24,7 @@ mod replay;
 mod split;
 mod steps;
 mod testnet;
+mod text_forms;
 mod tezos;
 mod witness;
 mod world;

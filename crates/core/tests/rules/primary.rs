@@ -44,7 +44,8 @@ fn with_three_signers() -> Machine {
 
 fn is_suspended_after_move(machine: &mut Machine, to: u8, grounds: Option<Grounds>) -> bool {
     let expected_epoch = record(machine).epoch;
-    let action = Action::Handover { expected_epoch, to: holder(to, 1), reason: reason(""), grounds };
+    let action =
+        Action::Handover { expected_epoch, to: holder(to, 1), reason: reason(""), grounds, cause: None };
     assert_eq!(machine.act(COMETBFT, action).rule(), Rule::LeaseGranted);
     record(machine).primary.as_ref().unwrap().is_suspended
 }

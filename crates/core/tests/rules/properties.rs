@@ -151,7 +151,7 @@ fn positions_at_each_bound_get_the_verdicts_of_the_oracle_for_each_protocol_and_
 #[test]
 fn the_audit_chain_covers_denials_and_order() {
     let frozen = |machine: &mut Machine, expected_version| {
-        machine.act(0, Action::Freeze { expected_version, reason: reason("x") })
+        machine.act(0, Action::Freeze { expected_version, reason: reason("x"), note: None })
     };
     let mut one = Machine::holding(0, Policy::default());
     let mut two = Machine::holding(0, Policy::default());

@@ -13,7 +13,7 @@ fn the_largest_expected_epoch_is_refused_and_does_not_overflow() {
     assert_eq!(machine.act(0, by_holder).rule(), Rule::EpochExpected);
     for to in [holder(0, 1), holder(1, 1)] {
         let (reason, grounds) = (reason.clone(), None);
-        let handover = Action::Handover { expected_epoch: largest, to, reason, grounds };
+        let handover = Action::Handover { expected_epoch: largest, to, reason, grounds, cause: None };
         assert_eq!(machine.act(0, handover).rule(), Rule::EpochExpected);
     }
     let release = Action::Release { holder: holder(0, 1), epoch: largest, give_back: None };

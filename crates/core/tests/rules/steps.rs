@@ -429,7 +429,7 @@ pub(crate) fn command(state: &State, key: u8, step: &Step) -> Option<Command> {
         Verb::Release(by, _) => Action::Release { holder: who(*by, record), epoch, give_back: None },
         Verb::Handover(signer, process, how) => {
             let (to, grounds) = (holder(*signer, *process), grounds(*how));
-            Action::Handover { expected_epoch: epoch, to, reason: reason("test"), grounds }
+            Action::Handover { expected_epoch: epoch, to, reason: reason("test"), grounds, cause: None }
         }
         Verb::Approve(by, message) | Verb::Inside(by, message) => {
             let intent = message.intent(key, message.height(record));
@@ -441,9 +441,11 @@ pub(crate) fn command(state: &State, key: u8, step: &Step) -> Option<Command> {
             let up_to_height = height + u64::from(*length);
             Action::Reserve { holder: who(*by, record), epoch, height, up_to_height }
         }
-        Verb::Freeze(other) => {
-            Action::Freeze { expected_version, reason: reason(if *other { "one" } else { "two" }) }
-        }
+        Verb::Freeze(other) => Action::Freeze {
+            expected_version,
+            reason: reason(if *other { "one" } else { "two" }),
+            note: None,
+        },
         Verb::Unfreeze => Action::Unfreeze { expected_version, reason: reason("") },
         Verb::LiftQuarantine(never) => lift_quarantine(expected_version, *never),
         Verb::Retire => Action::Retire { expected_version, reason: reason("") },

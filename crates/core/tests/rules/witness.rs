@@ -251,6 +251,7 @@ impl World {
                     to: self.process.clone(),
                     reason,
                     grounds: None,
+                    cause: None,
                 });
             }
             Event::Reserve => {
@@ -278,7 +279,7 @@ impl World {
                 self.act(Action::Import { expected_version, claim, jump_confirmed: true, reason });
                 self.take(Event::Unfreeze);
             }
-            Event::Freeze => drop(self.act(Action::Freeze { expected_version, reason })),
+            Event::Freeze => drop(self.act(Action::Freeze { expected_version, reason, note: None })),
             Event::Unfreeze => {
                 if self.act(Action::Unfreeze { expected_version, reason }).rule() == Rule::KeyChanged
                     && self.record().version > expected_version

@@ -105,7 +105,7 @@ impl World {
                     "fenced" => Grounds::Fenced(Reason::parse("unplugged").unwrap()),
                     other => panic!("no grounds are called {other}"),
                 });
-                Action::Handover { expected_epoch: epoch, to: holder, reason, grounds }
+                Action::Handover { expected_epoch: epoch, to: holder, reason, grounds, cause: None }
             }
             "release" => {
                 let give_back = line.option("give-back").and_then(|what| match what.as_str() {
@@ -133,7 +133,7 @@ impl World {
         let expected_version = line.number("version");
         let reason = Reason::parse(&line.option("reason").unwrap_or_default()).unwrap();
         match verb {
-            "freeze" => Action::Freeze { expected_version, reason },
+            "freeze" => Action::Freeze { expected_version, reason, note: None },
             "unfreeze" => Action::Unfreeze { expected_version, reason },
             "retire" => Action::Retire { expected_version, reason },
             "discard-jump" => Action::DiscardJump { expected_version, reason },

@@ -156,7 +156,7 @@ fn group(newcomers: &mut [Member], open: &Open, now: Instant) {
     }
 
     for member in newcomers {
-        let group = Subject::Other(format!("group {}", member.kind.label()));
+        let group = Subject::Group(member.kind.label().to_owned());
         let owners = &owners[&member.kind];
         if owners.len() > SEPARATE_MAX
             || owners.contains(&group)

@@ -123,7 +123,7 @@ impl Incidents {
 
         let mut logged: BTreeMap<_, _> = logged.iter().map(|record| (record.id.clone(), record)).collect();
         let mut changes = self.records();
-        changes.retain(|record| logged.remove(&record.id) != Some(record));
+        changes.retain(|record| logged.remove(&record.id).is_none_or(|logged| !logged.says_the_same(record)));
         for (id, record) in logged {
             let is_delivered = self.delivered.iter().any(|open| open.contains(&id));
             let ended = AlarmRecord { is_open: false, is_delivered, ..record.clone() };

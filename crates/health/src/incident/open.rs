@@ -73,7 +73,7 @@ impl Alarm {
     pub fn from_record(record: &AlarmRecord) -> Option<(AlarmId, Self)> {
         let id = parsed(&record.id)?;
         let alarm = Self {
-            subject: Subject::parse(&record.subject, record.id.0),
+            subject: record.subject(),
             severity: Severity::from_name(&record.severity),
             text: record.text.clone(),
             cause: record.cause.as_ref().and_then(parsed),
@@ -121,18 +121,19 @@ impl Member {
         AlarmRecord {
             raised_at_ms: Some(self.paged_at_ms),
             cause: Some(labeled(self.incident())),
+            typed_incident: Some(self.owner.clone()),
             ..record((id, self.label()), &self.subject, self.severity, &text)
         }
     }
 
     /// `None`: it is an alarm.
     pub fn from_record(record: &AlarmRecord) -> Option<Self> {
-        let owner = record.id.1.strip_prefix("incident ")?.splitn(4, ' ').nth(3)?;
-        let (owner_id, kind) = parsed(record.cause.as_ref()?)?;
+        let owner = record.incident_subject()?;
+        let (_, kind) = parsed(record.cause.as_ref()?)?;
         Some(Self {
-            subject: Subject::parse(&record.subject, record.id.0),
+            subject: record.subject(),
             severity: Severity::from_name(&record.severity),
-            owner: Subject::parse(owner, owner_id),
+            owner,
             kind,
             paged_at_ms: record.raised_at_ms?,
             text: record.text.split_once(": ").unwrap_or_default().1.to_owned(),
@@ -197,16 +198,7 @@ impl Open {
 }
 
 fn record(id: RecordId, subject: &Subject, severity: Severity, text: &str) -> AlarmRecord {
-    AlarmRecord {
-        id,
-        subject: subject.to_string(),
-        severity: severity.name().to_owned(),
-        text: text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned(),
-        raised_at_ms: None,
-        cause: None,
-        is_open: true,
-        is_delivered: false,
-    }
+    AlarmRecord::open(id, subject, severity.name(), &text[..text.floor_char_boundary(TEXT_BYTES_MAX)])
 }
 
 fn labeled((subject, kind): AlarmId) -> RecordId {

@@ -162,6 +162,7 @@ impl World {
             is_starting: false,
             freezes_by_default: false,
             explained_height: None,
+            freeze_note: None,
             primary: None,
         };
         Self {

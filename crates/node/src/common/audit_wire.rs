@@ -98,7 +98,9 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         }
         Action::Handover { to, reason, .. } => format!("failover to {to} ({reason})"),
         Action::Approve { epoch, intent, .. } => format!("approve {intent} under epoch {epoch}"),
-        Action::Freeze { reason, .. } => format!("freeze ({reason})"),
+        Action::Freeze { reason, note, .. } => {
+            format!("freeze ({})", interlock_core::Freeze::of(reason, note).to_text())
+        }
         Action::Unfreeze { reason, .. } => format!("unfreeze ({reason})"),
         Action::Reserve { holder, height, up_to_height, .. } => {
             format!("reserve heights {height} to {up_to_height} by {holder}")
@@ -168,9 +170,9 @@ pub fn describe_event(event: &Event) -> String {
         Fact::Standing(standing) => format!("validator {}", standing.label()),
         Fact::Epochs(_, sheets) => format!("duties of {} validators", sheets.len()),
         Fact::Alarm(alarm) if alarm.is_open => {
-            format!("{}: {}: {}", alarm.severity, alarm.subject, alarm.text)
+            format!("{}: {}: {}", alarm.severity, alarm.subject_text, alarm.text)
         }
-        Fact::Alarm(alarm) => format!("over: {}: {}", alarm.subject, alarm.text),
+        Fact::Alarm(alarm) => format!("over: {}: {}", alarm.subject_text, alarm.text),
         Fact::Restored { reason, .. } => format!("restored ({reason})"),
     };
     match &event.author {

@@ -8,7 +8,8 @@ use crate::placement::overrun::{ReportedSignature, is_running, reported_signatur
 use crate::placement::{Cause, DETECTED_KINDS, Memories, View};
 use crate::sessions::side_by_side;
 use interlock_core::{
-    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, State, Verdict,
+    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, MoveCause, Protocol, State,
+    Verdict,
 };
 use interlock_health::{INSTALLATION_TIME, Kind, is_new_key};
 use interlock_planner::lease::{ClusterFailure, Decision, Facts, Memory, Move, Plan, plan};
@@ -33,6 +34,7 @@ impl LeaseMove {
             to: self.step.to.clone(),
             reason,
             grounds: Some(Grounds::Automatic),
+            cause: Some(MoveCause::Automatic(self.step.cause)),
         }
     }
 }

@@ -72,7 +72,7 @@ impl Node {
     fn hand_over(&mut self, at_ms: u64, to: &Holder, reason: &str) {
         let expected_epoch = self.state.key(self.key).unwrap().epoch;
         let reason = Reason::parse(reason).unwrap();
-        let action = Action::Handover { expected_epoch, to: to.clone(), reason, grounds: None };
+        let action = Action::Handover { expected_epoch, to: to.clone(), reason, grounds: None, cause: None };
         self.apply(at_ms, Command { cluster: CLUSTER, key: self.key, action });
     }
 
@@ -173,7 +173,7 @@ fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_r
     assert_eq!((found.reported.len(), found.reported[0].signed), (1, position(3)));
     let reason = Reason::parse("looked into").unwrap();
     let version = |node: &Node| node.state.key(key).unwrap().version;
-    let freeze = Action::Freeze { expected_version: version(&node), reason: reason.clone() };
+    let freeze = Action::Freeze { expected_version: version(&node), reason: reason.clone(), note: None };
     node.apply(4, Command { cluster: CLUSTER, key, action: freeze });
     assert_eq!(node.tick(5).reported, [], "it is stopped");
     let claim = Claim::Cometbft(CometbftClaim::floor(3));
@@ -313,7 +313,7 @@ fn change(node: &mut Node, at_ms: u64, action: impl FnOnce(u64, Reason) -> Actio
 #[test]
 fn what_was_not_signed_while_the_key_was_frozen_is_held_against_nobody() {
     let (mut node, ..) = signing();
-    change(&mut node, 50, |expected_version, reason| Action::Freeze { expected_version, reason });
+    change(&mut node, 50, |expected_version, reason| Action::Freeze { expected_version, reason, note: None });
     assert_eq!(pass(&mut node, (100, 5_000), 10, 9), []);
     change(&mut node, 5_000, |expected_version, reason| Action::Unfreeze { expected_version, reason });
     assert_eq!(pass(&mut node, (5_100, 9_000), 10, 9), [], "the chain needs some time to the next height");

@@ -87,7 +87,7 @@ fn freeze(reported: &ReportedSignature, cluster: ClusterId, record: &KeyRecord) 
     };
     let text = format!("automatic: {by} reports that it signed {signed}; approved: {approved}");
     let reason = Reason::lossy(&text);
-    let action = Action::Freeze { expected_version: record.version, reason };
+    let action = Action::Freeze { expected_version: record.version, reason, note: None };
     Freeze { name: record.name.clone(), text, command: Command { cluster, key: *key, action } }
 }
 

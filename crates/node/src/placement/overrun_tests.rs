@@ -39,7 +39,9 @@ async fn a_true_claim_freezes_and_names_both_positions() {
     let record = record(Some(holder("alpha", 1)), Some(9));
     let freeze = confirmed(&claim_of("beta", 10), true, Some(record.clone())).await.unwrap();
     assert!(freeze.text.contains("height 10 round 0") && freeze.text.contains("height 9 round 0"));
-    let Action::Freeze { expected_version, reason } = freeze.command.action else { panic!("another action") };
+    let Action::Freeze { expected_version, reason, note: None } = freeze.command.action else {
+        panic!("another action")
+    };
     assert_eq!((expected_version, reason.as_str()), (record.version, freeze.text.as_str()));
 }
 

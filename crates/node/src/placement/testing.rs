@@ -66,6 +66,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         is_starting: false,
         freezes_by_default: false,
         explained_height: None,
+        freeze_note: None,
         primary: None,
     }
 }
@@ -162,7 +163,7 @@ impl World {
         let to = holder("other", 1);
         let grant = Grant { holder: to.clone(), epoch: Epoch(1), previous: Some(holder(signer, 1)) };
         let reason = reason("automatic: heartbeats missed");
-        let action = Action::Handover { expected_epoch: Epoch(0), to, reason, grounds: None };
+        let action = Action::Handover { expected_epoch: Epoch(0), to, reason, grounds: None, cause: None };
         let now = self.at(at_ms);
         self.memory.apply(&self.settings, &action, &Verdict::Granted(grant), now);
     }
@@ -223,7 +224,7 @@ pub(crate) fn acquire(holder: &Holder) -> Action {
 }
 
 pub(crate) fn freeze(expected_version: u64) -> Action {
-    Action::Freeze { expected_version, reason: reason("works") }
+    Action::Freeze { expected_version, reason: reason("works"), note: None }
 }
 
 pub(crate) fn set_paused(expected_version: u64, is_paused: bool) -> Action {

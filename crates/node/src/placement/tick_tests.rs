@@ -158,8 +158,13 @@ impl Node {
     fn hand_over(&mut self, why: &str) {
         let record = self.state.key(self.keys[0]).unwrap();
         let to = if record.holder == Some(alpha()) { beta() } else { alpha() };
-        let action =
-            Action::Handover { expected_epoch: record.epoch, to, reason: reason(why), grounds: None };
+        let action = Action::Handover {
+            expected_epoch: record.epoch,
+            to,
+            reason: reason(why),
+            grounds: None,
+            cause: None,
+        };
         self.apply(self.keys[0], action);
     }
 }

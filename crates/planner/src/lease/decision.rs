@@ -1,8 +1,9 @@
 //! What the planner decides about a lease, and how an operator reads that.
 
-use super::cause::{AUTOMATIC, Cause};
 use super::{Facts, Obstacle};
 use derive_more::Display;
+use interlock_core::Cause;
+use interlock_core::text_forms::AUTOMATIC;
 use interlock_core::{Holder, Protocol, Reason, SignerId};
 use interlock_health::SlowPart;
 use std::time::{Duration, Instant};
@@ -115,7 +116,7 @@ impl Move {
         !facts.is_paused && facts.is_ready(&self.to)
     }
 
-    /// The reason in the log. [`Cause::of_reason`] reads it back.
+    /// The reason in the log.
     pub fn reason(&self, protocol: Protocol) -> Reason {
         let cause = self.cause.text(protocol);
         match &self.evidence {

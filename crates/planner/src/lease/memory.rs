@@ -5,7 +5,7 @@ use super::stall::{Blame, Unsigned, newest_approval};
 use super::{Cause, Facts, Trial};
 use crate::Failover;
 use interlock_core::cometbft::Position;
-use interlock_core::{Action, KeyState, SignerId, Verdict};
+use interlock_core::{Action, KeyState, MoveCause, SignerId, Verdict};
 use interlock_health::SlowPart;
 use std::time::Instant;
 
@@ -65,9 +65,10 @@ impl Memory {
         if let Some(previous) = &grant.previous {
             loser = Some(previous.signer.clone());
         }
-        let cause = match action {
-            Action::Handover { reason, .. } => Cause::of_reason(reason),
-            _ => Some(Cause::NoHolder),
+        let cause = match action.move_cause() {
+            Some(MoveCause::Automatic(cause)) => Some(cause),
+            Some(MoveCause::Operator | MoveCause::Drill) => None,
+            None => Some(Cause::NoHolder),
         };
         match (cause, loser) {
             (None, _) => self.history.record_choice(&grant.holder.signer),

@@ -3,7 +3,6 @@
 //! [`Facts`] are the present, and [`Memory`] is the past. [`plan`] reads both, and changes neither. So an operator can
 //! read each decision.
 
-mod cause;
 mod decision;
 mod facts;
 mod failure;
@@ -17,10 +16,10 @@ mod record;
 mod stall;
 mod trial;
 
-pub use cause::Cause;
 pub use decision::{Decision, Drain, Evidence, Move, Plan, Stay};
 pub use facts::{Facts, Process};
 pub use health::{KeyHealth, KeyReport, Rhythm};
+pub use interlock_core::Cause;
 pub use memory::Memory;
 pub use obstacle::{ClusterFailure, Obstacle};
 pub use rank::{Flaw, Standby, needs_force, rank};

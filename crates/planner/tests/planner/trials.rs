@@ -1,6 +1,7 @@
 //! The limits within one trial, and what health shows of it.
 
 use crate::{ms, process};
+use interlock_core::MoveCause;
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, KeyId, Protocol};
 use interlock_health::Part;
@@ -62,10 +63,9 @@ fn each_cause_is_read_back_from_the_log() {
         for cause in Cause::COUNTED.into_iter().chain([Cause::NoHolder, Cause::Primary]) {
             let step =
                 Move { to: process("beta"), cause, since: Instant::now(), evidence: None, drain: None };
-            assert_eq!(Cause::of_reason(&step.reason(protocol)), Some(cause));
+            assert_eq!(MoveCause::from_text(&step.reason(protocol)), MoveCause::Automatic(cause));
         }
     }
-    assert_eq!(Cause::of_reason(&"operator ops: holder slow".parse().unwrap()), None);
 }
 
 #[test]

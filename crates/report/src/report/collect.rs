@@ -317,7 +317,7 @@ impl Collector {
 
     /// The text of such an alarm can name the key of another customer, so it is replaced.
     fn add_signer_alarm(&mut self, alarm: &AlarmRecord, ms: u64) {
-        let Subject::Signer(name) = Subject::parse(&alarm.subject, alarm.id.0) else { return };
+        let Subject::Signer(name) = alarm.subject() else { return };
         let text = match Kind::from_label(&alarm.id.1) {
             Some(kind) if kind.source() == Source::Link => "was not connected",
             Some(Kind::SignerUnfit) => "could not sign",

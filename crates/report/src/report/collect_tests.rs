@@ -76,7 +76,7 @@ impl Node {
 
     fn freeze(&mut self, ms: u64, why: &str) {
         let expected_version = self.version();
-        self.act(ms, Action::Freeze { expected_version, reason: reason(why) });
+        self.act(ms, Action::Freeze { expected_version, reason: reason(why), note: None });
     }
 
     fn unfreeze(&mut self, ms: u64, why: &str) {
@@ -86,7 +86,10 @@ impl Node {
 
     fn grant(&mut self, ms: u64, to: &str, why: &str, grounds: Option<Grounds>) {
         let expected_epoch = self.state.key(self.key).unwrap().epoch;
-        self.act(ms, Action::Handover { expected_epoch, to: holder(to), reason: reason(why), grounds });
+        self.act(
+            ms,
+            Action::Handover { expected_epoch, to: holder(to), reason: reason(why), grounds, cause: None },
+        );
     }
 
     fn sign(&mut self, ms: u64, signer: &str, height: u64, block: u8) {
@@ -172,7 +175,8 @@ fn a_changed_record_breaks_the_chain_only_of_its_own_period() {
     }
     let breaks = |place: usize| {
         let mut trail = node.trail.clone();
-        trail[place].record.command.action = Action::Freeze { expected_version: 1, reason: reason("other") };
+        trail[place].record.command.action =
+            Action::Freeze { expected_version: 1, reason: reason("other"), note: None };
         report(&trail, CURRENT).chain.unwrap().break_count
     };
     assert_eq!([0, 1, 2, 3, 4, 5].map(breaks), [0, 0, 1, 1, 0, 0]);
@@ -288,7 +292,8 @@ fn a_clock_that_was_set_back_hides_no_record_from_the_check() {
     let node = changed_at(&[1_100, 2_500, 1_200, 2_600, 2_700]);
     let breaks = |place: usize| {
         let mut trail = node.trail.clone();
-        trail[place].record.command.action = Action::Freeze { expected_version: 1, reason: reason("other") };
+        trail[place].record.command.action =
+            Action::Freeze { expected_version: 1, reason: reason("other"), note: None };
         report(&trail, CURRENT).chain.unwrap().break_count
     };
     assert_eq!([1, 2, 3, 4, 5].map(breaks), [1, 1, 1, 0, 0]);

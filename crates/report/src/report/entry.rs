@@ -2,17 +2,15 @@
 //! Pure.
 
 use interlock_core::events::{Event, Fact, is_race};
+use interlock_core::text_forms::DRILL_MARK;
 use interlock_core::witness::{REASON_PREFIX, Standing, Witnessed};
-use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
+use interlock_core::{Action, Command, Freeze, Grounds, Position, Reason, Rule, SignerId, Verdict};
 use interlock_health::{Kind, Severity};
 use interlock_proto::{Identity, Role};
 use serde::Serialize;
 
 /// The reasons of guard nodes begin with this. The log of the cluster contains them, so this must never change.
 const AUTOMATIC: &str = "automatic";
-/// The failovers of a drill have this reason, or end with that mark. The log keeps them, so they must never change.
-pub const DRILL_REASON: &str = "drill";
-pub const DRILL_MARK: &str = " [drill]";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Entry {
@@ -135,11 +133,11 @@ fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> 
         return Move { cause: MoveCause::Free, from, to, epoch, by: None, reason: None, fenced: None };
     };
     let (by, text) = split_author(reason);
-    let (cause, text) = match text.strip_suffix(DRILL_MARK) {
-        _ if by.as_deref() == Some(AUTOMATIC) => (MoveCause::Automatic, text),
-        Some(given) => (MoveCause::Drill, given.to_owned()),
-        None if text == DRILL_REASON => (MoveCause::Drill, text),
-        None => (MoveCause::Operator, text),
+    let text = text.strip_suffix(DRILL_MARK).unwrap_or(&text).to_owned();
+    let cause = match action.move_cause() {
+        Some(interlock_core::MoveCause::Automatic(_)) => MoveCause::Automatic,
+        Some(interlock_core::MoveCause::Drill) => MoveCause::Drill,
+        Some(interlock_core::MoveCause::Operator) | None => MoveCause::Operator,
     };
     let fenced = match grounds {
         Some(Grounds::Fenced(attestation)) => Some(split_author(attestation).1),
@@ -163,12 +161,9 @@ fn change(action: &Action) -> Option<Change> {
         Action::AddKey(add) => unsigned("added", names(&add.signers)),
         Action::DiscardJump { reason, .. } => signed("jump-discarded", reason, None),
         Action::Remove { reason, .. } => signed("removed", reason, None),
-        Action::Freeze { reason, .. } => {
-            let noted = interlock_proto::freeze_note::split(reason.as_str());
-            match noted.and_then(|(given, _)| Reason::parse(given).ok()) {
-                Some(given) => signed("frozen", &given, Some("not exported".to_owned())),
-                None => signed("frozen", reason, None),
-            }
+        Action::Freeze { reason, note, .. } => {
+            let Freeze { reason, note } = Freeze::of(reason, note);
+            signed("frozen", &reason, note.map(|_| "not exported".to_owned()))
         }
         Action::Unfreeze { reason, .. } => signed("unfrozen", reason, None),
         Action::Retire { reason, .. } => signed("retired", reason, None),

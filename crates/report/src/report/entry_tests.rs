@@ -10,7 +10,8 @@ fn reason(text: &str) -> Reason {
 
 fn moved_because(text: &str, grounds: Option<Grounds>) -> Move {
     let to = Holder { signer: SignerId::parse("beta").unwrap(), incarnation: Incarnation([1; 16]) };
-    let action = Action::Handover { expected_epoch: Epoch(1), to, reason: reason(text), grounds };
+    let action =
+        Action::Handover { expected_epoch: Epoch(1), to, reason: reason(text), grounds, cause: None };
     lease_move(&action, None, "beta".to_owned(), 2)
 }
 
@@ -59,7 +60,7 @@ fn every_change_is_listed_with_its_own_kind_and_author() {
     let command = |action| Command { cluster: ClusterId([1; 16]), key: KeyId([2; 32]), action };
     for (action, kind, detail) in [
         (Action::Remove { expected_version, reason: why() }, "removed", None),
-        (Action::Freeze { expected_version, reason: why() }, "frozen", None),
+        (Action::Freeze { expected_version, reason: why(), note: None }, "frozen", None),
         (Action::Unfreeze { expected_version, reason: why() }, "unfrozen", None),
         (Action::Retire { expected_version, reason: why() }, "retired", None),
         (import(false), "history-imported", None),

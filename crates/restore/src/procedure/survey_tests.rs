@@ -164,7 +164,11 @@ pub(in crate::procedure) fn keys_in_each_state() -> State {
             reason,
         });
     }
-    change(&mut state, "frozen", |expected_version, reason| Action::Freeze { expected_version, reason });
+    change(&mut state, "frozen", |expected_version, reason| Action::Freeze {
+        expected_version,
+        reason,
+        note: None,
+    });
     change(&mut state, "retired", |expected_version, reason| Action::Retire { expected_version, reason });
     state
 }

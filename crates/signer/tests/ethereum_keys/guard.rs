@@ -101,7 +101,7 @@ impl Operators {
 
     pub fn set_frozen(&self, key: KeyId, is_frozen: bool) {
         self.changed(key, |expected_version| match is_frozen {
-            true => Action::Freeze { expected_version, reason: reason() },
+            true => Action::Freeze { expected_version, reason: reason(), note: None },
             false => Action::Unfreeze { expected_version, reason: reason() },
         });
     }

@@ -264,7 +264,7 @@ mod tests {
 
     fn freeze() -> Command {
         let reason = Reason::parse("x").unwrap();
-        let action = Action::Freeze { expected_version: 1, reason };
+        let action = Action::Freeze { expected_version: 1, reason, note: None };
         Command { cluster: ClusterId([1; 16]), key: KeyId([2; 32]), action }
     }
 
@@ -279,7 +279,7 @@ mod tests {
 
     fn named(length: usize) -> Command {
         let reason = Reason::parse(&"x".repeat(length)).unwrap();
-        Command { action: Action::Freeze { expected_version: 1, reason }, ..freeze() }
+        Command { action: Action::Freeze { expected_version: 1, reason, note: None }, ..freeze() }
     }
 
     #[test]

@@ -48,7 +48,8 @@ fn a_run_ends_where_its_batch_has_the_most_commands() {
 
 #[test]
 fn a_run_that_does_not_fit_waits_for_the_next_batch() {
-    let action = Action::Freeze { expected_version: 1, reason: Reason::parse(&"x".repeat(200)).unwrap() };
+    let action =
+        Action::Freeze { expected_version: 1, reason: Reason::parse(&"x".repeat(200)).unwrap(), note: None };
     let large = Command { action, ..approve(0, 0) };
     let fitting = BATCH_BYTES_MAX / front(&mut vec![large.clone()]).encoded().len();
     let mut commands = vec![large; fitting];

@@ -12,8 +12,8 @@ use crate::operator::{
 };
 use clap::Args;
 use interlock_client::{Moved, OperatorClient, OperatorError};
+use interlock_core::text_forms::{DRILL_MARK, DRILL_REASON};
 use interlock_proto::v1::{self, DrainOutcome};
-use interlock_report::{DRILL_MARK, DRILL_REASON};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 use watch::{Timing, Watcher, until_active};

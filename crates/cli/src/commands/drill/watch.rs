@@ -169,7 +169,13 @@ mod tests {
 
     fn grant(to: &str, epoch: u64) -> Action {
         let reason = Reason::parse("operator ops: drill").unwrap();
-        Action::Handover { expected_epoch: Epoch(epoch - 1), to: holder(to), reason, grounds: None }
+        Action::Handover {
+            expected_epoch: Epoch(epoch - 1),
+            to: holder(to),
+            reason,
+            grounds: None,
+            cause: None,
+        }
     }
 
     fn vote(signer: &str, epoch: u64, height: u64) -> Action {

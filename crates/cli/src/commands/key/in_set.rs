@@ -5,7 +5,7 @@ use crate::base::output;
 use interlock_client::{KeyState, OperatorClient};
 use interlock_core::events::{Act, Event, Fact};
 use interlock_core::{Action, Verdict};
-use interlock_proto::{EXPORT_OF_KEY, v1};
+use interlock_proto::v1;
 use interlock_report::newest_event;
 
 /// Fails if the witness sees the validator in the set, and the key has not moved to another signer.
@@ -45,9 +45,7 @@ pub(crate) fn standing(key: &v1::Key) -> Option<&str> {
 /// outdated.
 fn shows_export(event: &Event, key: &v1::Key) -> Option<bool> {
     match &event.fact {
-        Fact::Act(Act::Export, text) if text.as_str().strip_prefix(EXPORT_OF_KEY) == Some(&key.name) => {
-            Some(true)
-        }
+        Fact::Act(Act::Export, _) => (event.exported_key()?.as_str() == key.name).then_some(true),
         Fact::Restored { .. } => Some(false),
         Fact::Command(command, verdict) if command.key.0[..] == key.key_id => {
             match (&command.action, &**verdict) {

@@ -64,7 +64,7 @@ proptest! {
         for (key, stop) in parse(&before).unwrap().iter().zip(stops) {
             run(&mut state, key.id, |_, _| Action::AddKey(key.section.parse().unwrap()));
             match stop {
-                0 => run(&mut state, key.id, |expected_version, reason| Action::Freeze { expected_version, reason }),
+                0 => run(&mut state, key.id, |expected_version, reason| Action::Freeze { expected_version, reason, note: None }),
                 1 => run(&mut state, key.id, |expected_version, reason| Action::Retire { expected_version, reason }),
                 _ => {}
             }

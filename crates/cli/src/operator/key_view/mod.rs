@@ -11,10 +11,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use chain_view::ChainView;
 use interlock_command::position::PositionView;
+use interlock_core::FreezeNote;
 use interlock_core::StateName;
 use interlock_health::Kind;
 use interlock_messages::tezos as tezos_chain;
-use interlock_proto::freeze_note;
 use interlock_proto::{ConversionError, v1};
 use interlock_report::AtView;
 use interlock_signer::KnownSplit;
@@ -202,12 +202,12 @@ impl KeyView {
             floor_height: key.floor_height,
             version: key.version,
             protocol: key.protocol.clone(),
-            state_reason: freeze_note::split(&key.state_reason)
+            state_reason: FreezeNote::split(&key.state_reason)
                 .map_or(&*key.state_reason, |(given, _)| given)
                 .to_owned(),
             not_exported_from: interlock_client::frozen_reason(key)
-                .and_then(freeze_note::split)
-                .map(|(_, signers)| signers.into_iter().map(str::to_owned).collect()),
+                .and_then(FreezeNote::split)
+                .map(|(_, note)| note.loaded_by.iter().map(ToString::to_string).collect()),
             marks: key.marks.iter().map(MarkView::read).collect::<Result<_, _>>()?,
             reach_height: key.reach_height,
             max_jump_heights: key.max_jump_heights,

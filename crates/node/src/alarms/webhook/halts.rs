@@ -153,7 +153,8 @@ mod tests {
     #[test]
     fn a_freeze_and_a_pause_are_told_with_their_ends() {
         let mut world = World::new();
-        let frozen = world.change(|expected_version, reason| Action::Freeze { expected_version, reason });
+        let frozen =
+            world.change(|expected_version, reason| Action::Freeze { expected_version, reason, note: None });
         assert_eq!(frozen, [told("key_frozen", "by a command; works")]);
         assert_eq!(world.change(pause), [told("automation_paused", "by a command; works")]);
         let unfrozen = world.change(|expected_version, reason| Action::Unfreeze { expected_version, reason });
@@ -175,7 +176,7 @@ mod tests {
         assert_eq!(removed, [told("automation_resumed", "by a command")]);
         let mut world = World::new();
         world.change(pause);
-        world.change(|expected_version, reason| Action::Freeze { expected_version, reason });
+        world.change(|expected_version, reason| Action::Freeze { expected_version, reason, note: None });
         let retired = world.change(|expected_version, reason| Action::Retire { expected_version, reason });
         let ended = ["key_unfrozen", "automation_resumed"].map(|kind| told(kind, "by a command"));
         assert_eq!(retired, ended);

@@ -121,7 +121,10 @@ fn check_target(shared: &Shared, announcement: &Announcement) -> Result<(), Stat
     }
 }
 
-pub(crate) fn announcements_to_wire(book: &Book) -> Vec<v1::Announcement> {
+pub(crate) fn announcements_to_wire(
+    book: &Book,
+    is_shown: impl Fn(&Target) -> bool,
+) -> Vec<v1::Announcement> {
     let to_wire = |announcement: &Announcement| {
         Some(v1::Announcement {
             about: match &announcement.target {
@@ -135,5 +138,9 @@ pub(crate) fn announcements_to_wire(book: &Book) -> Vec<v1::Announcement> {
             until_ms: announcement.until_ms(),
         })
     };
-    book.announcements().iter().filter_map(to_wire).collect()
+    book.announcements()
+        .iter()
+        .filter(|announcement| is_shown(&announcement.target))
+        .filter_map(to_wire)
+        .collect()
 }

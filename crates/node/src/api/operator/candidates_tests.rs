@@ -103,8 +103,11 @@ async fn a_lease_that_moved_during_the_drain_is_not_taken_from_its_new_holder() 
     let meanwhile = async {
         drains.recv().await.unwrap();
         let (expected_epoch, to) = (Epoch(1), other.clone());
-        node.apply(key, Action::Handover { expected_epoch, to, reason: reason("forced"), grounds: None })
-            .await;
+        node.apply(
+            key,
+            Action::Handover { expected_epoch, to, reason: reason("forced"), grounds: None, cause: None },
+        )
+        .await;
     };
     let (answer, ()) = tokio::join!(ask(&node, request(Some("beta"), false)), meanwhile);
     let answer = answer.unwrap();

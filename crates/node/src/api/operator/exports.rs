@@ -7,9 +7,10 @@ use crate::api::Shared;
 use crate::api::answer::no_verdict;
 use crate::api::operator::many::{self, Step};
 use interlock_core::events::Act;
-use interlock_core::{Action, Command, Denial, KeyId, KeyState, Reason, Rule, State, Verdict};
+use interlock_core::text_forms::EXPORT_OF_KEY;
+use interlock_core::{Action, Command, Denial, Freeze, KeyId, Rule, State, Verdict};
 use interlock_host::Mutex;
-use interlock_proto::{EXPORT_OF_KEY, Identity, freeze_note, key_id, v1};
+use interlock_proto::{Identity, key_id, v1};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tonic::Status;
@@ -72,15 +73,14 @@ pub(super) async fn record(
 fn step(state: &State, key: KeyId, expected: u64) -> Step {
     let refuse = |denial| Step::Answer(key, Box::new(Verdict::Denied(denial)));
     let Some(record) = state.key(key) else { return refuse(Denial::UnknownKey { key }) };
-    let (KeyState::Frozen { reason } | KeyState::Quarantined { frozen: Some(reason), .. }) = &record.state
-    else {
+    let Some(Freeze { reason, note }) = record.freeze() else {
         return refuse(Denial::StateUnfit { state: record.state.clone() });
     };
 
     let version = record.version;
-    match freeze_note::split(reason.as_str()).map(|(reason, _)| Reason::parse(reason)) {
-        Some(Ok(reason)) if version == expected => {
-            let action = Action::Freeze { expected_version: version, reason };
+    match note {
+        Some(_) if version == expected => {
+            let action = Action::Freeze { expected_version: version, reason, note: None };
             Step::Propose(Box::new(Command { cluster: state.cluster(), key, action }))
         }
         // An earlier attempt has removed the note. After a further change, the key may have signed again.
@@ -96,7 +96,7 @@ fn step(state: &State, key: KeyId, expected: u64) -> Step {
 mod tests {
     use super::*;
     use crate::test_services::LoneNode;
-    use interlock_core::Policy;
+    use interlock_core::{KeyState, Policy};
     use interlock_proto::Role;
     use interlock_proto::v1::change_response::Outcome;
 
@@ -105,7 +105,7 @@ mod tests {
         let node = LoneNode::leader().await;
         let keys = node.add_keys(2, Policy::default()).await;
         let reason = "operator ops: incident [not exported, loaded by alpha]".parse().unwrap();
-        node.apply(keys[1], Action::Freeze { expected_version: 1, reason }).await;
+        node.apply(keys[1], super::super::keys::freeze(1, reason)).await;
         let who = Identity::new("eyes", Role::Viewer).unwrap();
 
         for (expected_version, is_done, entries) in

@@ -12,7 +12,9 @@ use crate::api::answer::{no_verdict, unexpected_verdict};
 use crate::api::operator::{automation, candidates, keys};
 use crate::api::request::{find_applied, find_key};
 use crate::placement::Drained;
-use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
+use interlock_core::{
+    Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, MoveCause, Verdict,
+};
 use interlock_proto::v1::DrainOutcome;
 use interlock_proto::v1::failover_response::Outcome;
 use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
@@ -76,7 +78,8 @@ pub(super) async fn failover(
         return Ok(refusal);
     }
     let granting = Instant::now();
-    let action = Action::Handover { expected_epoch: record.epoch, to: to.clone(), reason, grounds };
+    let cause = Some(MoveCause::from_text(&reason));
+    let action = Action::Handover { expected_epoch: record.epoch, to: to.clone(), reason, grounds, cause };
     let command = Command { cluster: shared.local.cluster, key, action };
     let verdict = shared.proposer.propose(command).await.map_err(no_verdict)?;
     let previous = record.holder.as_ref();

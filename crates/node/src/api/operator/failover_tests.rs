@@ -31,6 +31,7 @@ fn record(state: KeyState) -> KeyRecord {
         is_starting: false,
         freezes_by_default: false,
         explained_height: None,
+        freeze_note: None,
         primary: None,
     }
 }

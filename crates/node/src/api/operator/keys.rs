@@ -108,6 +108,12 @@ pub(super) fn protective_reason(who: &Identity, text: &str) -> Result<Reason, St
     if text.trim().is_empty() { reason(who, text) } else { Ok(Reason::lossy(&format!("{who}: {text}"))) }
 }
 
+/// The API has the note of `key freeze-all` in the reason.
+pub(super) fn freeze(expected_version: u64, text: Reason) -> Action {
+    let interlock_core::Freeze { reason, note } = interlock_core::Freeze::from_text(&text);
+    Action::Freeze { expected_version, reason, note }
+}
+
 /// Changes that contain only a reason.
 pub(super) fn state_change(
     request: &v1::FreezeKeyRequest,

@@ -192,8 +192,7 @@ impl Operator for OperatorService {
     }
 
     async fn freeze_keys(&self, request: Request<v1::FreezeKeysRequest>) -> Reply<v1::ChangesResponse> {
-        self.change_states(request, |expected_version, reason| Action::Freeze { expected_version, reason })
-            .await
+        self.change_states(request, keys::freeze).await
     }
 
     async fn unfreeze_keys(&self, request: Request<v1::FreezeKeysRequest>) -> Reply<v1::ChangesResponse> {
@@ -232,8 +231,7 @@ impl Operator for OperatorService {
     }
 
     async fn freeze_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
-        self.change_state(request, |expected_version, reason| Action::Freeze { expected_version, reason })
-            .await
+        self.change_state(request, keys::freeze).await
     }
 
     async fn unfreeze_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {

@@ -58,7 +58,9 @@ pub(in crate::api) fn status(
         }),
         region: shared.region.clone(),
         automation: None,
-        announcements: shared.state.read(|applied| crate::api::announcements_to_wire(applied.state.book())),
+        announcements: shared
+            .state
+            .read(|applied| crate::api::announcements_to_wire(applied.state.book(), |_| true)),
         admitted: Some(shared.peers.admission.check().is_ok()),
         certificates: certificates.expiries.iter().map(certificate).collect(),
         certificate_problem: certificates.problem.unwrap_or_default(),

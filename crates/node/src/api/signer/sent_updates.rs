@@ -229,7 +229,7 @@ mod tests {
     fn only_what_changed_something_that_is_told_is_looked_at() {
         let generic = GenericIntent { position: [1, 0, 0], payload: Digest([1; 32]) };
         let vote = || intent(position(5));
-        let freeze = Action::Freeze { expected_version: 1, reason: Reason::parse("x").unwrap() };
+        let freeze = Action::Freeze { expected_version: 1, reason: Reason::parse("x").unwrap(), note: None };
         let commands = vec![
             approve(1, Intent::Generic(generic)),
             approve(2, vote()),

@@ -342,6 +342,7 @@ async fn a_renewal_lets_no_validator_run_while_its_lease_is_being_moved() {
         to: holder("beta", 1),
         reason: reason("drill"),
         grounds,
+        cause: None,
     };
     let identity = node.proposer.identity();
     let _moving = identity.admit(identity.leadership(), &command(key, take)).unwrap();

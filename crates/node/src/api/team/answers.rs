@@ -2,11 +2,12 @@
 
 use super::{SignerUse, Team};
 use crate::alarms::health::{KEYS_AT_ONCE, KeyLook, Monitor};
+use crate::api::announcements_to_wire;
 use interlock_core::announcement::Target;
 use interlock_core::events::{Act, Event, Fact, KeyPrefix};
 use interlock_core::{Action, KeyId, KeyName};
 use interlock_health::{Assessment, FirstSeen, Problem, Subject, Viewpoint};
-use interlock_proto::{EXPORT_OF_KEY, Identity, v1};
+use interlock_proto::{Identity, v1};
 use std::collections::BTreeSet;
 use std::time::Instant;
 
@@ -23,12 +24,15 @@ impl Team {
         matches!(self.use_of(name), SignerUse::Own | SignerUse::Shared | SignerUse::Reserved)
     }
 
-    pub(crate) fn sees_announcement(&self, announcement: &v1::Announcement) -> bool {
-        match announcement.about.split_once(' ') {
-            Some(("key", name)) => self.who.covers(name),
-            Some(("signer", name)) => self.sees_signer(name),
-            _ => true,
-        }
+    /// The planned work that concerns this team.
+    pub(crate) fn announcements(&self) -> Vec<v1::Announcement> {
+        self.cluster.state.read(|applied| {
+            announcements_to_wire(applied.state.book(), |target| match target {
+                Target::Key(key) => self.keys.contains(key),
+                Target::Signer(name) => self.sees_signer(name.as_str()),
+                Target::All => true,
+            })
+        })
     }
 
     /// Whether trouble with this subject concerns the team.
@@ -37,8 +41,8 @@ impl Team {
             Subject::Cluster | Subject::Node(_) => true,
             Subject::Key(name, _) => self.who.covers(name.as_str()),
             Subject::Signer(name) => matches!(self.use_of(name.as_str()), SignerUse::Own | SignerUse::Shared),
-            Subject::Other(text) => *text == self.who.to_string(),
-            Subject::MoreKeys(_) => false,
+            Subject::Owner(owner) => *owner == self.who.to_string(),
+            Subject::MoreKeys(_) | Subject::Group(_) | Subject::Site(_) => false,
         }
     }
 
@@ -108,7 +112,7 @@ impl Team {
     }
 
     pub(in crate::api) fn limit_status(&self, status: &mut v1::NodeStatusResponse) {
-        status.announcements.retain(|announcement| self.sees_announcement(announcement));
+        status.announcements = self.announcements();
 
         status.signers.retain(|signer| self.sees_signer(&signer.signer));
         for signer in &mut status.signers {
@@ -150,7 +154,7 @@ impl Team {
         }
 
         match &event.fact {
-            Fact::Alarm(alarm) => self.sees(&Subject::parse(&alarm.subject, alarm.id.0)),
+            Fact::Alarm(alarm) => self.sees(&alarm.subject()),
             Fact::Command(command, _) => match &command.action {
                 Action::SetMaintenance { signer, .. } => self.sees(&Subject::Signer(signer.clone())),
                 Action::Announce { announcement, .. } => match &announcement.target {
@@ -160,8 +164,8 @@ impl Team {
                 action => matches!(action, Action::SetAutomation { .. }),
             },
             // An export that names no key may include the keys of this team.
-            Fact::Act(Act::Export, text) => {
-                text.as_str().strip_prefix(EXPORT_OF_KEY).is_none_or(|name| self.who.covers(name))
+            Fact::Act(Act::Export, _) => {
+                event.exported_key().is_none_or(|name| self.who.covers(name.as_str()))
             }
             // Races are counted for all teams together.
             Fact::Repeats { are_races, .. } => !are_races,

@@ -4,9 +4,9 @@ use super::*;
 use crate::placement::testing::{CLUSTER, acquire, add_key, command, freeze, holder, reason};
 use crate::test_services::LoneNode;
 use interlock_core::book::RULES_PREVIOUS;
-use interlock_core::events::{Act, Note};
+use interlock_core::events::{Act, AlarmRecord, Note, Subject};
 use interlock_core::generic::GenericIntent;
-use interlock_core::{Denial, Digest, Epoch, Grounds, Intent, KeyId, Policy};
+use interlock_core::{Denial, Digest, Epoch, Freeze, Grounds, Intent, KeyId, MoveCause, Policy};
 
 fn shared() -> Policy {
     Policy { shared: true, ..Policy::default() }
@@ -69,6 +69,51 @@ async fn the_first_entry_of_a_leader_raises_the_rules() {
     }
 }
 
+/// A guard node of the last release would stop at an entry with types.
+#[tokio::test]
+async fn only_the_newest_rules_store_types() {
+    for (node, has_types) in
+        [(LoneNode::with_previous_rules().await, false), (LoneNode::leader().await, true)]
+    {
+        let key = node.add_keys(1, Policy::default()).await[0];
+        let mut entries = node.state.subscribe();
+        let noted = Freeze::from_text(&reason("operator ops: incident [not exported]"));
+        let (to, why, cause) = (holder("beta", 1), reason("operator ops: drill"), Some(MoveCause::Drill));
+        let commands = vec![
+            command(
+                key,
+                Action::Handover { expected_epoch: Epoch(0), to, reason: why, grounds: None, cause },
+            ),
+            command(
+                key,
+                Action::Freeze {
+                    expected_version: 1,
+                    reason: noted.reason.clone(),
+                    note: noted.note.clone(),
+                },
+            ),
+        ];
+        assert!(
+            node.proposer
+                .propose_all(commands)
+                .await
+                .into_iter()
+                .all(|verdict| !verdict.unwrap().is_denied())
+        );
+        let batch = entries.recv().await.unwrap().batch.clone();
+        assert!(batch.commands().iter().all(|command| command.action.has_types() == has_types));
+        assert_eq!(
+            (batch.commands()[0].action.move_cause(), node.record(key).freeze()),
+            (cause, Some(noted))
+        );
+
+        let alarm = AlarmRecord::open((key, "frozen".into()), &Subject::Node(2), "critical", "");
+        node.proposer.note(vec![Note::Alarm(Box::new(alarm.clone()))]).await.unwrap();
+        let logged = node.state.read(|applied| applied.state.trail().unwrap().alarms[&alarm.id].clone());
+        assert_eq!((logged == alarm, logged.subject()), (has_types, Subject::Node(2)));
+    }
+}
+
 #[tokio::test]
 async fn each_caller_gets_its_own_result_when_commands_need_several_entries() {
     let node = LoneNode::leader().await;
@@ -85,7 +130,7 @@ async fn each_caller_gets_its_own_result_when_commands_need_several_entries() {
     let (before, long) = (node.applied_index(), reason(&"x".repeat(250)));
     let freeze = |number: u16| {
         let key = KeyId(number.to_be_bytes().repeat(16).try_into().unwrap());
-        command(key, Action::Freeze { expected_version: 1, reason: long.clone() })
+        command(key, Action::Freeze { expected_version: 1, reason: long.clone(), note: None })
     };
     let commands: Vec<Command> = (0..2_000).map(freeze).collect();
     let verdicts = node.proposer.propose_all(commands.clone()).await;
@@ -101,7 +146,7 @@ async fn a_failover_that_is_not_admitted_costs_the_other_commands_of_its_batch_n
     node.apply(keys[0], acquire(&alpha)).await;
     let take = |epoch, to: &interlock_core::Holder, grounds| {
         let (expected_epoch, to, reason) = (Epoch(epoch), to.clone(), reason("drill"));
-        command(keys[0], Action::Handover { expected_epoch, to, reason, grounds })
+        command(keys[0], Action::Handover { expected_epoch, to, reason, grounds, cause: None })
     };
     let results = node.proposer.propose_all(vec![take(1, &beta, None), command(keys[1], freeze(1))]).await;
     assert!(
@@ -129,7 +174,8 @@ async fn a_move_with_an_unknown_outcome_blocks_renewals_and_a_settled_one_does_n
     for (key, (outcome, is_settled)) in keys.into_iter().zip(outcomes) {
         node.apply(key, acquire(&alpha)).await;
         let (to, grounds) = (holder("beta", 1), Some(Grounds::Fenced(reason("off"))));
-        let take = Action::Handover { expected_epoch: Epoch(1), to, reason: reason("drill"), grounds };
+        let take =
+            Action::Handover { expected_epoch: Epoch(1), to, reason: reason("drill"), grounds, cause: None };
         let take = command(key, take);
         let (answer, _verdict) = reply::open(&Arc::default(), &take);
         let (_, sent) = admit_all(identity, identity.leadership(), vec![Waiting { command: take, answer }]);

@@ -37,6 +37,11 @@ impl Appender {
         self.first_rules.are_in_force.get_or_try_init(|| Box::pin(self.raise_first_rules())).await.copied()
     }
 
+    /// Under the previous rules, a guard node of the last release may have to read the entry.
+    pub(super) fn stores_types(&self) -> bool {
+        self.state.read(|applied| applied.state.rule_version()) > RULES_PREVIOUS
+    }
+
     async fn raise_first_rules(&self) -> Result<(), ProposeError> {
         let in_force = || self.state.read(|applied| applied.state.rule_version());
         if in_force() >= RULES_PREVIOUS {

@@ -322,9 +322,17 @@ async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
 
 /// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
 /// commands need more than one batch, the last batch frees it.
-async fn send_all(appender: Appender, waiting: Vec<Waiting>, unsynced: &mut Option<OwnedSemaphorePermit>) {
+async fn send_all(
+    appender: Appender,
+    mut waiting: Vec<Waiting>,
+    unsynced: &mut Option<OwnedSemaphorePermit>,
+) {
     if let Err(error) = appender.ensure_first_rules().await {
         return answer_all(waiting.into_iter().map(|item| item.answer).collect(), Err(error));
+    }
+
+    if waiting.iter().any(|item| item.command.action.has_types()) && !appender.stores_types() {
+        waiting.iter_mut().for_each(|item| item.command.action.remove_types());
     }
 
     let stamp = appender.stamp();

@@ -26,9 +26,12 @@ impl Proposer {
     }
 
     /// Commits the notes in one entry.
-    pub(crate) async fn note(&self, notes: Vec<Note>) -> Result<(), ProposeError> {
+    pub(crate) async fn note(&self, mut notes: Vec<Note>) -> Result<(), ProposeError> {
         let writing = async {
             self.appender.ensure_first_rules().await?;
+            if !self.appender.stores_types() {
+                notes.iter_mut().for_each(Note::remove_types);
+            }
             let batch = Batch::of_notes(Stamp { notes, ..self.appender.stamp() }).map_err(not_proposed)?;
             write(&self.appender.raft, batch, None).await
         };

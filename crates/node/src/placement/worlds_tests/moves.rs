@@ -40,8 +40,13 @@ impl World {
         });
         let Some(to) = best else { return };
         let expected_epoch = self.state.key(self.key).unwrap().epoch;
-        let action =
-            Action::Handover { expected_epoch, to: to.clone(), reason: reason("operator"), grounds: None };
+        let action = Action::Handover {
+            expected_epoch,
+            to: to.clone(),
+            reason: reason("operator"),
+            grounds: None,
+            cause: None,
+        };
         self.begin_drain(to, action, limit);
     }
 

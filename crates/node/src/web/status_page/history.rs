@@ -4,7 +4,7 @@
 //! approvals that this node has applied. If it did not apply both, the time is unknown.
 
 use crate::common::audit_wire::{Item, summary};
-use interlock_core::{Action, Grounds, Holder, KeyId, LogPosition, Verdict};
+use interlock_core::{Action, Holder, KeyId, LogPosition, MoveCause, Verdict};
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -212,10 +212,8 @@ fn push<T>(list: &mut VecDeque<T>, newest: T, max: usize) {
 /// The reason of a lease change, and whether it was an automatic failover.
 fn reason(action: &Action) -> (String, bool) {
     match action {
-        Action::Handover { reason, grounds, .. } => {
-            // An operator's reason starts with the operator's name, so it cannot look like one of the failure detector.
-            let by_itself = *grounds == Some(Grounds::Automatic) || reason.as_str().starts_with("automatic");
-            (reason.to_string(), by_itself)
+        Action::Handover { reason, .. } => {
+            (reason.to_string(), matches!(action.move_cause(), Some(MoveCause::Automatic(_))))
         }
         Action::Acquire { .. } => ("it requested the free lease".to_owned(), false),
         Action::Release { .. } => ("it returned the lease".to_owned(), false),

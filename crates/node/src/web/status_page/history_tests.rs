@@ -32,7 +32,13 @@ fn approve(history: &mut History, log_index: u64, height: u64) {
 
 fn hand_over(history: &mut History, log_index: u64, why: &str) {
     let reason = Reason::parse(why).unwrap();
-    let action = Action::Handover { expected_epoch: Epoch(1), to: holder("beta", 2), reason, grounds: None };
+    let action = Action::Handover {
+        expected_epoch: Epoch(1),
+        to: holder("beta", 2),
+        reason,
+        grounds: None,
+        cause: None,
+    };
     let grant = Grant { holder: holder("beta", 2), epoch: Epoch(2), previous: Some(holder("alpha", 1)) };
     take(history, log_index, action, &Verdict::Granted(grant));
 }
@@ -84,8 +90,13 @@ fn the_trail_and_the_channel_overlap_and_nothing_counts_twice() {
     let mut history = History::default();
     let refuse = |history: &mut History, log_index| {
         let reason = Reason::parse("operator ops: drill").unwrap();
-        let action =
-            Action::Handover { expected_epoch: Epoch(3), to: holder("beta", 2), reason, grounds: None };
+        let action = Action::Handover {
+            expected_epoch: Epoch(3),
+            to: holder("beta", 2),
+            reason,
+            grounds: None,
+            cause: None,
+        };
         let denial = Denial::EpochMoved { current: Epoch(4), expected: Epoch(3) };
         take(history, log_index, action, &Verdict::Denied(denial));
     };

@@ -227,7 +227,9 @@ impl Scraped {
 
     fn announcements(&self, page: &mut Page) {
         let mut ends = BTreeMap::new();
-        for announcement in self.shared.state.read(|applied| announcements_to_wire(applied.state.book())) {
+        for announcement in
+            self.shared.state.read(|applied| announcements_to_wire(applied.state.book(), |_| true))
+        {
             let Some(until_ms) = announcement.until_ms else { continue };
             let latest = ends.entry(announcement.about).or_default();
             *latest = until_ms.max(*latest);

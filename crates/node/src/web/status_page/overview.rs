@@ -165,8 +165,10 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health, problems:
 }
 
 fn announcements(shared: &Shared, team: Option<&Team>) -> Vec<Value> {
-    let mut all = shared.state.read(|applied| announcements_to_wire(applied.state.book()));
-    all.retain(|announcement| team.is_none_or(|team| team.sees_announcement(announcement)));
+    let all = match team {
+        Some(team) => team.announcements(),
+        None => shared.state.read(|applied| announcements_to_wire(applied.state.book(), |_| true)),
+    };
     let listed = |it: v1::Announcement| json!({ "about": it.about, "reason": it.reason, "height": it.height, "until_ms": it.until_ms });
     all.into_iter().map(listed).collect()
 }

@@ -341,8 +341,13 @@ impl World {
         self.not_included = 0;
         self.places.iter_mut().for_each(Place::forget_waits);
 
-        let action =
-            Action::Handover { expected_epoch: self.record.epoch, to: to.clone(), reason, grounds: None };
+        let action = Action::Handover {
+            expected_epoch: self.record.epoch,
+            to: to.clone(),
+            reason,
+            grounds: None,
+            cause: None,
+        };
         self.record.epoch.0 += 1;
         let previous = self.record.holder.replace(to.clone());
         let verdict = Verdict::Granted(Grant { holder: to, epoch: self.record.epoch, previous });

@@ -12,8 +12,8 @@ use crate::base::error::CliError;
 use crate::base::output;
 use crate::operator::{connect, reason, wrong_argument};
 use interlock_client::{KeyState, OperatorClient, frozen_reason};
-use interlock_core::Reason;
-use interlock_proto::freeze_note::{self, with_note};
+use interlock_core::text_forms::NOTE_START;
+use interlock_core::{FreezeNote, Reason, SignerId};
 use interlock_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +24,7 @@ const SILENT_MS_MAX: u64 = 10_000;
 struct Freeze<'a> {
     /// What the operator gave.
     reason: &'a str,
-    /// The signers in the note. `None`: there is no note.
-    loaded_by: Option<Vec<&'a str>>,
+    note: Option<FreezeNote>,
 }
 
 impl<'a> Freeze<'a> {
@@ -35,25 +34,35 @@ impl<'a> Freeze<'a> {
 
     /// The guard node puts the name of the operator before the reason.
     fn parse(stored: &'a str) -> Self {
-        let (text, loaded_by) = freeze_note::split(stored).unzip();
+        let (text, note) = FreezeNote::split(stored).unzip();
         let text = text.unwrap_or(stored);
         let of_operator = text.strip_prefix("operator ").and_then(|rest| rest.split_once(": "));
-        Self { reason: of_operator.map_or(text, |(_, reason)| reason), loaded_by }
+        Self { reason: of_operator.map_or(text, |(_, reason)| reason), note }
     }
 
     /// Why the key may have left since the freeze. `None`: it stayed.
     fn departure(&self, key: &v1::Key, loaded: &LoadedKeys) -> Option<String> {
-        let Some(signers) = &self.loaded_by else { return Some("it may have been exported".to_owned()) };
-        let signer = signers.iter().find(|signer| !loaded.contains(signer, key))?;
+        let Some(note) = &self.note else { return Some("it may have been exported".to_owned()) };
+        let signer = note.loaded_by.iter().find(|signer| !loaded.contains(signer.as_str(), key))?;
         Some(format!("signer {signer} is unreachable or no longer has it"))
     }
 }
 
 /// Whether a freeze with the reason `given` is stored like this. The guard node may have shortened it.
 fn is_frozen_for(stored: &str, given: &str) -> bool {
-    let text = freeze_note::split(stored).map_or(stored, |(text, _)| text);
+    let text = FreezeNote::split(stored).map_or(stored, |(text, _)| text);
     let author = text.strip_suffix(Freeze::parse(stored).reason).unwrap_or_default();
     Reason::lossy(&format!("{author}{given}")).as_str() == text
+}
+
+/// The reason with a note that names these signers. `None`: the note does not fit.
+fn with_note(reason: &str, signers: &[&str]) -> Option<String> {
+    /// A reason has at most 256 bytes. The guard node needs up to 74 of them for the name of the operator.
+    const BYTES_MAX: usize = 182;
+
+    let loaded_by = signers.iter().map(|name| SignerId::parse(name).ok()).collect::<Option<_>>()?;
+    let noted = format!("{reason}{}", FreezeNote { loaded_by }.to_text());
+    (noted.len() <= BYTES_MAX).then_some(noted)
 }
 
 /// The IDs of the keys that each signer reports as healthy.
@@ -84,7 +93,7 @@ impl LoadedKeys {
 
 pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> {
     // An export removes only one note.
-    if args.reason.contains(freeze_note::START) {
+    if args.reason.contains(NOTE_START) {
         return Err(wrong_argument("--reason", &args.reason, "leave out the note in brackets"));
     }
     let client = connect(&args.operator)?;
@@ -107,7 +116,7 @@ pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> 
 /// Removes the notes of these keys. Their signing history must not be printed unless this succeeds.
 pub(crate) async fn record_export(client: &OperatorClient, keys: &[v1::Key]) -> Result<(), CliError> {
     let without_note = |key| {
-        let freeze = Freeze::of(key).filter(|freeze| freeze.loaded_by.is_some())?;
+        let freeze = Freeze::of(key).filter(|freeze| freeze.note.is_some())?;
         Some(request(key, freeze.reason))
     };
     for change in client.record_exports(keys.iter().filter_map(without_note).collect()).await? {
@@ -122,8 +131,7 @@ pub(crate) async fn unfreeze_all(args: &KeyUnfreezeAllArgs) -> Result<(), CliErr
     let client = connect(&args.operator)?;
     let mut keys = args.network.keys(&client).await?;
     // The operator may have copied the reason with its note.
-    let frozen_for =
-        frozen_for.split_once(freeze_note::START).map_or(frozen_for.as_str(), |(reason, _)| reason);
+    let frozen_for = frozen_for.split_once(NOTE_START).map_or(frozen_for.as_str(), |(reason, _)| reason);
     keys.retain(|key| frozen_reason(key).is_some_and(|stored| is_frozen_for(stored, frozen_for)));
     let mut all = AllView::default();
     if !signed_nothing_elsewhere {
@@ -170,17 +178,21 @@ mod tests {
     use interlock_core::Reason;
     use interlock_proto::{Identity, Role};
 
+    fn note(signers: &[&str]) -> Option<FreezeNote> {
+        Some(FreezeNote { loaded_by: signers.iter().map(|name| name.parse().unwrap()).collect() })
+    }
+
     #[test]
     fn only_a_whole_note_of_an_operator_counts() {
         for signers in [vec![], vec!["alpha", "beta"]] {
             let stored = format!("operator ops: {}", with_note("moving: to [B]", &signers).unwrap());
-            assert_eq!(Freeze::parse(&stored), Freeze { reason: "moving: to [B]", loaded_by: Some(signers) });
+            assert_eq!(Freeze::parse(&stored), Freeze { reason: "moving: to [B]", note: note(&signers) });
         }
         for reason in ["moving: to [B]", "moving [not exported yet]", "moving [not exported], later"] {
-            assert_eq!(Freeze::parse(&format!("operator ops: {reason}")), Freeze { reason, loaded_by: None });
+            assert_eq!(Freeze::parse(&format!("operator ops: {reason}")), Freeze { reason, note: None });
         }
         let reason = "left its identity lease: import it [not exported]";
-        assert_eq!(Freeze::parse(reason), Freeze { reason, loaded_by: None });
+        assert_eq!(Freeze::parse(reason), Freeze { reason, note: None });
     }
 
     /// A freeze must not fail because of its note.
@@ -198,7 +210,7 @@ mod tests {
             let keys = vec![v1::KeyHealth { key_id: vec![id], fit, ..v1::KeyHealth::default() }];
             v1::SignerStatus { signer: signer.to_owned(), keys, silent_ms, ..v1::SignerStatus::default() }
         };
-        let freeze = Freeze { reason: "incident", loaded_by: Some(vec!["alpha", "beta"]) };
+        let freeze = Freeze { reason: "incident", note: note(&["alpha", "beta"]) };
         for (other, has_stayed) in [
             (session("beta", 1, true, 0), true),
             (session("gamma", 1, true, 0), false),

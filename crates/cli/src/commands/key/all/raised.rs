@@ -135,7 +135,11 @@ mod tests {
         }
 
         fn freeze(&mut self, expected_version: u64) {
-            self.apply(Action::Freeze { expected_version, reason: Reason::parse("moving").unwrap() });
+            self.apply(Action::Freeze {
+                expected_version,
+                reason: Reason::parse("moving").unwrap(),
+                note: None,
+            });
         }
 
         fn import(&mut self, expected_version: u64, target_epoch: u64) {
@@ -260,7 +264,7 @@ mod tests {
         });
         trail.freeze(1);
         trail.import(2, 12);
-        trail.refuse(Action::Freeze { expected_version, reason });
+        trail.refuse(Action::Freeze { expected_version, reason, note: None });
         assert_eq!(attested_when_frozen(&trail.decided, 3), Some(9));
         assert_eq!(attested_when_frozen(&trail.decided, 2), None, "the key was read before the import");
     }

@@ -11,7 +11,7 @@ fn holder(name: &str) -> Holder {
 
 fn handover() -> Action {
     let reason = Reason::parse("operator ops: drill").unwrap();
-    Action::Handover { expected_epoch: Epoch(4), to: holder("beta"), reason, grounds: None }
+    Action::Handover { expected_epoch: Epoch(4), to: holder("beta"), reason, grounds: None, cause: None }
 }
 
 fn event_of(action: Action, verdict: &Verdict) -> Option<v1::Event> {

@@ -233,7 +233,7 @@ impl Call<'_> {
 
     fn freeze(&self, key: KeyId, record: &KeyRecord, what: &str) -> Command {
         let reason = Reason::lossy(&format!("{REASON_PREFIX}{what}"));
-        self.command(key, Action::Freeze { expected_version: record.version, reason })
+        self.command(key, Action::Freeze { expected_version: record.version, reason, note: None })
     }
 
     fn command(&self, key: KeyId, action: Action) -> Command {

@@ -1,38 +1,78 @@
 //! Why a lease moves.
 
-use interlock_core::{Protocol, Reason};
+use crate::command::Action;
+use crate::key::Protocol;
+use alloc::format;
+use alloc::string::{String, ToString};
+use core::fmt;
+use minicbor::{Decode, Encode};
 
-/// The reason of each automatic move starts with this text.
-pub(super) const AUTOMATIC: &str = "automatic: ";
+/// Who has moved a lease, and why. No approval rule reads this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub enum MoveCause {
+    #[n(0)]
+    Automatic(#[n(0)] Cause),
+    #[n(1)]
+    Operator,
+    #[n(2)]
+    Drill,
+}
 
-/// Why the holder must be replaced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
+impl Action {
+    /// `None`: this is no failover.
+    pub fn move_cause(&self) -> Option<MoveCause> {
+        let Self::Handover { cause, reason, .. } = self else { return None };
+        Some(cause.unwrap_or_else(|| MoveCause::from_text(reason)))
+    }
+}
+
+/// Why the planner replaces a holder.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+#[cbor(index_only)]
 pub enum Cause {
-    #[display("no signer holds the lease")]
+    #[n(0)]
     NoHolder,
     /// The holder's process closed its session and did not reconnect.
-    #[display("session closed")]
+    #[n(1)]
     SessionClosed,
-    #[display("heartbeats missed")]
+    #[n(2)]
     HeartbeatsMissed,
-    #[display("signer not healthy")]
+    #[n(3)]
     Unfit,
-    #[display("validator node disconnected")]
+    #[n(4)]
     NodeGone,
-    #[display("validator node catching up")]
+    #[n(5)]
     CatchingUp,
     /// A standby's own validator node requested a position that the holder does not sign.
-    #[display("holder stalled")]
+    #[n(6)]
     Stalled,
-    #[display("holder slow")]
+    #[n(7)]
     Slow,
     /// The holder signs in time, but the commits of the chain lack its votes.
-    #[display("votes not included")]
+    #[n(8)]
     NotIncluded,
-    #[display("no signer of the shared key is ready")]
+    #[n(9)]
     NoSigner,
-    #[display("return to the primary")]
+    #[n(10)]
     Primary,
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoHolder => "no signer holds the lease",
+            Self::SessionClosed => "session closed",
+            Self::HeartbeatsMissed => "heartbeats missed",
+            Self::Unfit => "signer not healthy",
+            Self::NodeGone => "validator node disconnected",
+            Self::CatchingUp => "validator node catching up",
+            Self::Stalled => "holder stalled",
+            Self::Slow => "holder slow",
+            Self::NotIncluded => "votes not included",
+            Self::NoSigner => "no signer of the shared key is ready",
+            Self::Primary => "return to the primary",
+        })
+    }
 }
 
 impl Cause {
@@ -49,23 +89,8 @@ impl Cause {
         Self::NotIncluded,
     ];
 
-    /// Reads the cause of a move from its reason in the log. `None`: an operator moved the lease.
-    ///
-    /// The log of each release has only this text. So the texts of the causes must not change.
-    pub fn of_reason(reason: &Reason) -> Option<Self> {
-        let text = reason.as_str().strip_prefix(AUTOMATIC)?;
-        for cause in Self::COUNTED.into_iter().chain([Self::NoHolder, Self::Primary]) {
-            if text.starts_with(&cause.to_string()) {
-                return Some(cause);
-            }
-        }
-
-        // Each protocol has its own word for the validator node. A cause of another release counts as a failure.
-        Some(if text.ends_with(" disconnected") { Self::NodeGone } else { Self::Unfit })
-    }
-
     /// The holder worked, but its votes were late or missing.
-    pub(super) fn is_about_votes(self) -> bool {
+    pub fn is_about_votes(self) -> bool {
         matches!(self, Self::Slow | Self::NotIncluded)
     }
 
