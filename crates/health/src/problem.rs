@@ -2,8 +2,8 @@
 
 use crate::kind::Kind;
 use crate::new_key::INSTALLATION_TIME;
-pub use interlock_core::events::Subject;
 use interlock_core::KeyName;
+pub use interlock_core::events::Subject;
 use std::time::Duration;
 
 /// How serious a problem is, from worst to best.

@@ -158,7 +158,12 @@ impl Node {
                 raised_at_ms: Some(self.seconds * 1000),
                 cause: Some((key, "site_down".to_owned())),
                 is_open,
-                ..AlarmRecord::open((key, "no_standby".to_owned()), &subject, "warning", "no standby is ready")
+                ..AlarmRecord::open(
+                    (key, "no_standby".to_owned()),
+                    &subject,
+                    "warning",
+                    "no standby is ready",
+                )
             };
             self.apply(None, [true, false].map(|is_open| Note::Alarm(Box::new(alarm(is_open)))).into());
         }

@@ -15,9 +15,7 @@ use clap::ValueEnum as _;
 use interlock_command::config::ConfigFile;
 use interlock_command::error::CommandError;
 use interlock_core::command::AddKey;
-use interlock_core::{
-    Action, ChainIdentity, ClusterId, Command, KeyId, Policy, Protocol, PublicKey, State, Verdict,
-};
+use interlock_core::{ChainIdentity, ClusterId, KeyId, Policy, Protocol, PublicKey, State, Verdict};
 use interlock_messages::tezos;
 use interlock_proto::{Identity, Role, v1};
 use interlock_signer::check_threshold;
