@@ -131,7 +131,8 @@ pub(crate) fn restore(model: &GuardModel, world: &mut World) -> Option<Event> {
     let known = (0_u8..).zip(&model.tables.key_ids).filter(|(_, id)| backup.key(**id).is_some());
     world.ghost.added = known.fold(0, |bits, (key, _)| bits | 1 << key);
 
-    // These worlds have no reports. The operator's word covers each key of the backup, and `lift` decides when it is true.
+    // These worlds have no reports. The operator's word covers each key of the backup.
+    // `lift` decides when it is true.
     let word = Statement { claim: model.setting.chain.nothing(), scope: Scope::Key, is_confirmed: true };
     let statements = backup.keys().map(|(key, _)| (key, word.clone())).collect();
     let sources = Sources { statements, ..Sources::default() };

@@ -6,7 +6,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
-/// The signing history of a frozen key has not been exported. `key freeze-all` adds this note, and an export removes it.
+/// The signing history of a frozen key has not been exported. `key freeze-all` adds this note, and an export
+/// removes it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct FreezeNote {
     /// The signers that had the key at the time of the freeze.

@@ -441,11 +441,10 @@ pub(crate) fn command(state: &State, key: u8, step: &Step) -> Option<Command> {
             let up_to_height = height + u64::from(*length);
             Action::Reserve { holder: who(*by, record), epoch, height, up_to_height }
         }
-        Verb::Freeze(other) => Action::Freeze {
-            expected_version,
-            reason: reason(if *other { "one" } else { "two" }),
-            note: None,
-        },
+        Verb::Freeze(other) => {
+            let reason = reason(if *other { "one" } else { "two" });
+            Action::Freeze { expected_version, reason, note: None }
+        }
         Verb::Unfreeze => Action::Unfreeze { expected_version, reason: reason("") },
         Verb::LiftQuarantine(never) => lift_quarantine(expected_version, *never),
         Verb::Retire => Action::Retire { expected_version, reason: reason("") },

@@ -124,13 +124,17 @@ impl Source<'_> {
         Ok((backup, Layout { pages, first_page, is_label_proven }))
     }
 
-    /// Format 1 does not say which pages have expired. If there is room for a page before the first sound one, at least
-    /// that page is lost.
+    /// Format 1 has the newest page first, and does not say which pages have expired. If there is room for a page
+    /// after the oldest sound one, at least that page is lost.
     fn damaged_first_page(self, state: &State, range: &Range<u64>) -> Option<usize> {
+        let outline = &state.trail()?.outline;
         let mut rest = range.clone();
-        let sound = self.next_page(&state.trail()?.outline, &mut rest)?;
-        let bytes_before = rest.start - sound.bytes.len() as u64 - range.start;
-        sound.index.checked_sub(1).filter(|_| bytes_before >= PAGE_BYTES.start)
+        let mut oldest = self.next_page(outline, &mut rest)?.index;
+        let mut room = range.end - rest.start;
+        while let Some(page) = self.next_page(outline, &mut rest) {
+            (oldest, room) = (page.index, range.end - rest.start);
+        }
+        oldest.checked_sub(1).filter(|_| room >= PAGE_BYTES.start)
     }
 
     /// Also returns where the pages are.

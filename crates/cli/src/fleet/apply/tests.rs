@@ -44,9 +44,13 @@ fn any_file() -> impl Strategy<Value = String> {
 
 fn run(state: &mut State, key: KeyId, action: impl FnOnce(u64, Reason) -> Action) {
     let action = action(state.key(key).map_or(0, |record| record.version), Reason::parse("test").unwrap());
-    let index = state.applied().unwrap().log_index + 1;
+    let index = state.applied().map_or(1, |applied| applied.log_index + 1);
     let verdict = state.apply_batch(index, &[Command { cluster: state.cluster(), key, action }]).remove(0);
     assert!(!matches!(verdict, Verdict::Denied(_)), "{verdict:?}");
+}
+
+fn freeze(expected_version: u64, reason: Reason) -> Action {
+    Action::Freeze { expected_version, reason, note: None }
 }
 
 fn listed(state: &State) -> Vec<v1::Key> {
@@ -64,7 +68,7 @@ proptest! {
         for (key, stop) in parse(&before).unwrap().iter().zip(stops) {
             run(&mut state, key.id, |_, _| Action::AddKey(key.section.parse().unwrap()));
             match stop {
-                0 => run(&mut state, key.id, |expected_version, reason| Action::Freeze { expected_version, reason, note: None }),
+                0 => run(&mut state, key.id, freeze),
                 1 => run(&mut state, key.id, |expected_version, reason| Action::Retire { expected_version, reason }),
                 _ => {}
             }

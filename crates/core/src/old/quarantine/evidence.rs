@@ -30,7 +30,8 @@ const STORES_LIFTS: u32 = 8;
 /// The evidence of all restores that led to this cluster.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
 pub(crate) struct Evidence {
-    /// What keys have signed that the restored state did not have. An entry stays after its key is added, because the key can be removed again.
+    /// What keys have signed that the restored state did not have. An entry stays after its key is added, because
+    /// the key can be removed again.
     #[n(0)]
     pub(super) unknown_keys: BTreeMap<KeyId, Claim>,
     /// How far any key may have signed on a chain.

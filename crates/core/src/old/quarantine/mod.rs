@@ -1,8 +1,8 @@
 //! The quarantines of clusters that were restored before rule version 9.
 //!
 //! Before version 6, a key only has its state. Version 6 adds `old_history` to its record, and versions 7 and 8 add
-//! [`Evidence`]. These rules have known unsafe lifts, so a leader proposes no lift under them. Version 10 converts such a
-//! cluster to today's rule.
+//! [`Evidence`]. These rules have known unsafe lifts, so a leader proposes no lift under them. Version 10 converts
+//! such a cluster to today's rule.
 
 mod convert;
 mod evidence;

@@ -61,7 +61,7 @@ impl Appender {
         let (mut commands, has_events) = self.state.read(|applied| {
             let state = &applied.state;
 
-            // A founder can be formatted late, for a cluster of 0.4.0. Its other nodes would stop at the newest version.
+            // A founder can be formatted late, for a cluster of 0.4.0, whose nodes would stop at the newest version.
             let of_new_cluster = self.first_rules.of_new_cluster.filter(|_| state.applied().is_none());
             let target = of_new_cluster.unwrap_or(0).max(RULES_PREVIOUS);
             (raise_commands(state.cluster(), state.rule_version(), target), state.trail().is_some())

@@ -33,6 +33,16 @@ async fn leadership(raft: &Raft) -> LeaderId {
     eventually("a leader", async || raft.as_leader().ok().map(|leader| *leader.leader_id())).await
 }
 
+async fn state_of(raft: &Raft) -> StateHandle {
+    raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.handle()))).await.unwrap()
+}
+
+/// `None` until the node has appended its own first entry, which these tests must not count.
+async fn first_rules_of(raft: &Raft) -> Option<()> {
+    let rules = state_of(raft).await.read(|applied| applied.state.rule_version());
+    (rules == RULES_NEWEST).then_some(())
+}
+
 /// A leader can lose its leadership and get it back. In between, another leader may have renewed the holder's lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_one_term_admitted_is_not_appended_in_another() {
@@ -72,6 +82,7 @@ async fn leader_without_followers() -> (crate::RunningNode, interlock_testkit::N
         // A new leader accepts no proposals until a majority has answered it.
         let at = eventually("a leader that commits", async || {
             let at = nodes.iter().position(|node| node.raft.as_leader().is_ok())?;
+            first_rules_of(&nodes[at].raft).await?;
             write(&nodes[at].raft, batch(ClusterId([1; 16])), None).await.ok().map(|_| at)
         })
         .await;
@@ -90,8 +101,7 @@ async fn leader_without_followers() -> (crate::RunningNode, interlock_testkit::N
 async fn a_proposal_does_not_wait_for_the_answers_to_earlier_ones() {
     let (node, _files) = leader_without_followers().await;
     let raft = node.raft.clone();
-    let state =
-        raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.handle()))).await.unwrap();
+    let state = state_of(&raft).await;
     let proposer = Proposer::start(
         raft.clone(),
         Leadership::new(raft.clone()),
@@ -131,8 +141,8 @@ impl Stuck {
         let node = nodes.remove(0);
         let raft = node.raft.clone();
         leadership(&raft).await;
-        let handle = raft.with_state_machine(|machine| Box::pin(std::future::ready(machine.handle())));
-        let state = handle.await.unwrap();
+        eventually("the first rules", async || first_rules_of(&raft).await).await;
+        let state = state_of(&raft).await;
         let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
         let own_disk = OwnDisk::new(Leadership::new(raft.clone()));
