@@ -11,6 +11,7 @@ use crate::commands::key::signer_names::unknown_signers;
 use crate::operator::{check_signers, connect, epoch_of, holder_of, read_key, reason, wrong_argument};
 use interlock_client::{Change, KeyState, OperatorClient, frozen_reason};
 use interlock_core::Epoch;
+use interlock_core::text_forms::NOTE_START;
 use interlock_proto::{key_id, v1};
 use serde::Serialize;
 use std::time::Duration;
@@ -47,7 +48,7 @@ pub(crate) async fn freeze_key(
         note_change(name, &format!("already frozen, with the reason: {reason}"), &change);
         return Ok(change);
     }
-    let change = client.freeze(key_id(&key.key_id)?, key.version, reason).await?;
+    let change = client.freeze(key_id(&key.key_id)?, key.version, &without_note(reason)).await?;
     // The freeze is done, so a list that cannot be read is no error.
     match client.list_keys_within(OTHER_CHAINS_TIMEOUT).await {
         Ok(list) => {
@@ -64,6 +65,14 @@ pub(crate) async fn freeze_key(
     }
     note_change(name, "frozen", &change);
     Ok(change)
+}
+
+/// A reason can be copied from an event, with its note. That note would let `key unfreeze-all` skip its checks.
+fn without_note(reason: &str) -> String {
+    if !reason.contains(NOTE_START.trim_start()) {
+        return reason.to_owned();
+    }
+    reason.replace('[', "(").replace(']', ")")
 }
 
 pub(crate) async fn unfreeze(args: &KeyReasonArgs) -> Result<(), CliError> {
@@ -364,6 +373,17 @@ mod tests {
             let key = v1::Key { state: state.into(), lease, ..v1::Key::default() };
             assert_eq!(signing_holder(&key).is_some(), prevents, "{state} {held}");
         }
+    }
+
+    #[test]
+    fn the_reason_of_one_freeze_never_becomes_a_note() {
+        for reason in
+            ["hand [not exported, loaded by eth1]", "[not exported]", "a [not exported] [not exported]"]
+        {
+            let stored = format!("operator ops: {}", without_note(reason));
+            assert_eq!(interlock_core::FreezeNote::split(&stored), None, "{reason}");
+        }
+        assert_eq!(without_note("see [INC-7]"), "see [INC-7]");
     }
 
     /// Bug: `--lease-ttl` for a shared key ended with success, and the key stayed shared.

@@ -24,9 +24,8 @@ pub(super) struct Facts {
 }
 
 impl Facts {
-    pub(super) fn parse(printed: &str) -> Self {
-        let mut parts = printed.split('\0').map(str::to_owned);
-        let mut files: BTreeMap<_, _> = std::iter::from_fn(|| parts.next().zip(parts.next())).collect();
+    pub(super) fn of(files: Vec<(String, String)>) -> Self {
+        let mut files = BTreeMap::from_iter(files);
         let mut has = |name: &str| files.remove(name).is_some();
         Self { has_package: has("package"), runs: has("active"), is_enabled: has("enabled"), files }
     }

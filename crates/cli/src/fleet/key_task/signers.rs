@@ -10,7 +10,7 @@ use super::{OPERATOR, Task};
 use crate::base::error::CliError;
 use crate::base::output;
 use crate::commands::pki;
-use crate::fleet::script::on_machine;
+use crate::fleet::script::{on_machine, printed};
 use crate::fleet::setup::replace::LOST_AFTER_MS;
 use crate::operator::operator_config;
 use interlock_client::KeyState;
@@ -32,7 +32,13 @@ pub(super) async fn look(task: &Task) -> Result<Vec<Machine>, CliError> {
     let guards = operator_config(&OPERATOR)?.1.guard;
     let mut machines = Vec::new();
     for signer in &task.signers {
-        let facts = Facts::parse(&task.shell.call("look", &signer.host()?, &[&signer.name]).await?);
+        let host = signer.host()?;
+        let files = printed::files(&task.shell.call("look", &host, &[&signer.name]).await?);
+        let facts = Facts::of(files.map_err(|error| TaskError::RemoteFile {
+            host,
+            path: on_machine(error.name),
+            problem: error.problem,
+        })?);
         machines.push(Machine::new(&task.name, signer, facts, &guards)?);
     }
     Ok(machines)

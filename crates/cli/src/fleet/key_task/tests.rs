@@ -23,8 +23,8 @@ fn signers(text: &str) -> Result<Vec<WantedSigner>, String> {
 }
 
 fn machine(index: usize, facts: &[(&str, &str)]) -> Result<Machine, String> {
-    let printed: String = facts.iter().flat_map(|(name, value)| [name, "\0", value, "\0"]).collect();
-    let machine = Machine::new("osmo", &signers(KEYS)?[index], Facts::parse(&printed), &[]);
+    let files = facts.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let machine = Machine::new("osmo", &signers(KEYS)?[index], Facts::of(files), &[]);
     machine.and_then(|machine| machine.check().map(|()| machine)).map_err(|error| error.to_string())
 }
 

@@ -8,6 +8,9 @@ service="$as_service interlock"
 
 fail() { echo "error: $*" >&2; exit 1; }
 
+# Scripts add lines to this file, which would damage UTF-16. So they stop before their first change.
+[ ! -e machines ] || tr -d '\0' <machines | cmp -s - machines || fail "the file 'machines' is not UTF-8: save it as UTF-8"
+
 # plain TEXT: another shell will read it.
 plain() {
     case $(printf %s "$1" | tr -d '[]') in
@@ -106,7 +109,7 @@ require_same() {
 }
 
 # listed OWNER: prints the host of a certificate's owner, if the file `machines` has it. The last line counts.
-listed() { [ ! -e machines ] || tr -d '\r' <machines | awk -v owner="$1" '$1 == owner { host = $2 } END { print host }'; }
+listed() { [ ! -e machines ] || tr -d '\r\357\273\277' <machines | awk -v owner="$1" '$1 == owner { host = $2 } END { print host }'; }
 
 # host_of OWNER
 host_of() {

@@ -10,7 +10,7 @@ look() {
     on "$1" "test -e $etc && command -v interlock >/dev/null || exit 0; cd $etc || exit; printf 'package\0\0'
         for state in active enabled; do ! systemctl is-\$state --quiet interlock-signer || printf '%s\0\0' \$state; done
         for f in ca.pem signer-$2.pem signer.toml chains/*.toml; do
-            [ ! -f \"\$f\" ] || { printf '%s\0' \"\$f\" && cat \"\$f\" && printf '\0'; } || exit; done"
+            [ ! -f \"\$f\" ] || { printf '%s\0' \"\$f\" && base64 -w0 <\"\$f\" && printf '\0'; } || exit; done"
 }
 show() { on "$1" "cat $2"; }
 digest() { on "$1" "! test -e $2 || sha256sum <$2"; }

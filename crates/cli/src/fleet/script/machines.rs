@@ -53,6 +53,23 @@ mod tests {
         }
     }
 
+    /// Bug: a script missed the first host, or added a line in UTF-8 to a file in UTF-16.
+    #[test]
+    fn a_script_finds_the_same_host_or_stops_before_its_first_step() {
+        let directory = tempfile::tempdir().unwrap();
+        let script = format!("{}listed node-1", include_str!("common.sh"));
+        let run = |bytes: &[u8]| {
+            std::fs::write(directory.path().join("machines"), bytes).unwrap();
+            std::process::Command::new("sh").args(["-c", &script]).current_dir(&directory).output().unwrap()
+        };
+
+        let text = "\u{feff}node-1 a\r\n";
+        assert_eq!(run(text.as_bytes()).stdout, b"a\n");
+        let refused = run(&text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+        assert!(!refused.status.success());
+        assert!(String::from_utf8_lossy(&refused.stderr).contains("save it as UTF-8"));
+    }
+
     /// Bug: ssh got such a host as an option, and the file had no limit.
     #[test]
     fn a_wrong_host_and_a_huge_file_are_refused() {

@@ -3,6 +3,7 @@
 
 mod key;
 pub(crate) mod machines;
+pub(crate) mod printed;
 
 pub(crate) use key::{KeyAction, KeyScript};
 

@@ -42,7 +42,7 @@ look() {
     on "$1" "test -e $etc || exit 0; cd $etc || exit"'
         for unit in node signer agent; do ! systemctl is-active --quiet interlock-$unit || printf "%s\0\0" $unit; done
         for f in ca.pem node.toml signer.toml agent.toml */*.toml; do
-            [ ! -f "$f" ] || { printf "%s\0" "$f" && cat "$f" && printf "\0"; } || exit; done' >"$run/$2@$1.part"
+            [ ! -f "$f" ] || { printf "%s\0" "$f" && base64 -w0 <"$f" && printf "\0"; } || exit; done' >"$run/$2@$1.part"
     mv "$run/$2@$1.part" "$run/$2@$1"
 }
 

@@ -11,6 +11,7 @@ use crate::base::error::CliError;
 use crate::base::input_file::{FILE_BYTES_MAX, wrong};
 use crate::base::output;
 use crate::commands::pki::{self, read_file};
+use crate::fleet::script::printed;
 use crate::operator::hosts::CHAIN_DIR;
 use crate::operator::keys_file;
 use crate::operator::keys_file::chain_files;
@@ -30,7 +31,7 @@ use std::process::{Command, Stdio};
 pub(crate) const LOST_AFTER_MS: u64 = 2_000;
 /// Prints the name and the text of each configuration in the working directory.
 const PRINT_SETTINGS: &str = r#"for f in node.toml signer.toml */*.toml; do
-    [ ! -f "$f" ] || { printf "%s\0" "$f" && cat "$f" && printf "\0"; } || exit; done"#;
+    [ ! -f "$f" ] || { printf "%s\0" "$f" && base64 -w0 <"$f" && printf "\0"; } || exit; done"#;
 /// Only root and the group of the services can read the settings.
 const SUDO_IF_NEEDED: &str = "$(test -r /etc/interlock || echo sudo -n)";
 
@@ -155,18 +156,16 @@ pub(super) fn read_settings(like: &str) -> Result<Files, CliError> {
 /// The name and the text of each configuration on a machine. `signer.toml` comes before its chain files.
 fn remote_texts(login: &str) -> Result<Vec<(String, String)>, CliError> {
     let failed = |problem: &dyn std::fmt::Display| wrong(Path::new(login), problem);
-    let printed = Command::new("ssh")
+    let ended = Command::new("ssh")
         .args([login, SUDO_IF_NEEDED, "sh -c", &format!("'cd /etc/interlock && {PRINT_SETTINGS}'")])
         .stderr(Stdio::inherit())
         .output()
         .map_err(|error| failed(&error))?;
-    if !printed.status.success() {
+    if !ended.status.success() {
         return Err(failed(&"cannot read its settings: give a machine that runs, or a directory"));
     }
 
-    let printed = String::from_utf8_lossy(&printed.stdout);
-    let mut parts = printed.split('\0').map(str::to_owned);
-    Ok(std::iter::from_fn(|| parts.next().zip(parts.next())).collect())
+    printed::files(&String::from_utf8_lossy(&ended.stdout)).map_err(|error| failed(&error))
 }
 
 /// The same in a directory.

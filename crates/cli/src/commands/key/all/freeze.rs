@@ -93,7 +93,7 @@ impl LoadedKeys {
 
 pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> {
     // An export removes only one note.
-    if args.reason.contains(NOTE_START) {
+    if args.reason.contains(NOTE_START.trim_start()) {
         return Err(wrong_argument("--reason", &args.reason, "leave out the note in brackets"));
     }
     let client = connect(&args.operator)?;

@@ -4,9 +4,10 @@
 
 use super::RestoreError;
 use super::layout::NewCluster;
+use crate::base::output::note;
 use crate::base::toml_file::TomlFile;
 use crate::fleet::script::machines::is_service;
-use crate::fleet::script::on_machine;
+use crate::fleet::script::{on_machine, printed};
 use crate::fleet::setup::args::SetupArgs;
 use crate::fleet::setup::like::{Files, sections, text};
 use interlock_disk::RealDisk;
@@ -125,17 +126,20 @@ impl Fleet {
     pub(super) fn read(&mut self, run: &Path, ca: &str) {
         let ours = certificates_in(ca.as_bytes()).unwrap_or_default();
         for host in &self.hosts {
-            let Ok(printed) = std::fs::read(run.join(format!("{SETTINGS}@{host}"))) else { continue };
-            let printed = String::from_utf8_lossy(&printed);
-            let mut parts = printed.split('\0');
-            let files: BTreeMap<_, _> = std::iter::from_fn(|| parts.next().zip(parts.next())).collect();
+            let Ok(output) = std::fs::read(run.join(format!("{SETTINGS}@{host}"))) else { continue };
+            let files = match printed::files(&String::from_utf8_lossy(&output)) {
+                Ok(files) => BTreeMap::from_iter(files),
+                Err(error) => {
+                    note(&format!("{host} counts as a host that does not answer, because of {error}"));
+                    continue;
+                }
+            };
 
             // The host may serve another installation by now.
-            let theirs = certificates_in(files.get("ca.pem").unwrap_or(&"").as_bytes()).unwrap_or_default();
+            let theirs =
+                certificates_in(files.get("ca.pem").map_or(&[], String::as_bytes)).unwrap_or_default();
             if !theirs.is_empty() && !theirs.iter().any(|authority| ours.contains(authority)) {
-                crate::base::output::note(&format!(
-                    "{host} trusts another CA, so it counts as a host that does not answer"
-                ));
+                note(&format!("{host} trusts another CA, so it counts as a host that does not answer"));
                 continue;
             }
 
@@ -235,7 +239,7 @@ impl Fleet {
     }
 }
 
-fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<&str, &str>) -> Option<Service> {
+fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<String, String>) -> Option<Service> {
     let config: TomlFile = files.get(format!("{unit}.toml").as_str())?.parse().ok()?;
     let owner = Path::new(text(&config, "tls.cert")).file_stem()?.to_str()?.escape_debug().to_string();
 

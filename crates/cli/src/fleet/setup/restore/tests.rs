@@ -4,6 +4,7 @@ use super::fleet::{Gap, Stop};
 use super::layout::Endpoint;
 use super::services::{Action, action, updated_config};
 use super::*;
+use crate::fleet::script::printed::print;
 use crate::program::args::{Cli, Command};
 use clap::Parser as _;
 use interlock_core::cometbft::CometbftClaim;
@@ -30,7 +31,7 @@ fn fleet(hosts: &[(&str, &str, &str)]) -> Fleet {
     let run = tempfile::tempdir().unwrap();
     for (host, owner, stop) in hosts {
         let unit = owner.split('-').next().unwrap();
-        let printed = format!("{unit}\0\0{unit}.toml\0tls.cert = '{owner}.pem'\0");
+        let printed = print(unit, "") + &print(&format!("{unit}.toml"), format!("tls.cert = '{owner}.pem'"));
         std::fs::write(run.path().join(format!("settings@{host}")), printed).unwrap();
         std::fs::write(run.path().join(format!("{unit}@{host}.stop")), stop).unwrap();
     }
