@@ -69,7 +69,7 @@ fn the_newest_records_of_all_keys_and_of_one() {
 #[test]
 fn events_warn_of_a_start_beyond_the_log() {
     let guard = Guard::start();
-    for (index, is_beyond) in [(3, false), (999_999, true)] {
+    for (index, is_beyond) in [(1, false), (999_999, true)] {
         let ended = guard.scratch.run(&format!("events --config viewer.toml --since-index {index}"));
         assert_eq!((ended.code, ended.stderr.contains("after a restore")), (0, is_beyond), "{ended:?}");
     }
@@ -140,7 +140,8 @@ const REPORT: &str = "report --from 2020-01-01 --to 2200-01-01";
 #[test]
 fn a_long_trail_is_read_to_its_end_and_early_damage_is_reported() {
     let mut guard = Guard::start();
-    let before = guard.json("audit verify")["records"].as_u64().unwrap();
+    // Each raise of the rule version is one record.
+    let before = u64::from(interlock_core::book::RULES_NEWEST - 1);
     let keys: String = (0..1_010).map(|number| format!("0xa5{number:04x}{:090}\n", 0)).collect();
     guard.scratch.write("keys", &keys);
     guard.json("key add-all --network mainnet --public-keys keys --never-signed --signer alpha");

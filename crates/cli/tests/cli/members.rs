@@ -90,10 +90,15 @@ fn a_dead_voter_is_replaced() {
 #[test]
 fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
     let (guard, mut nodes, _) = three_nodes();
-    // Each node applies the change at its own time, so the period ends when all have it.
+    let add = "key add --name one --chain-id chain-1 --public-key jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA= \
+        --signer alpha --at-height 7";
+    until(&guard, add, |ended, _| ended.code == 0);
+
+    // Each node applies the change at its own time, so the period ends when all have it. Each raise is a record too.
+    let records = Some(u64::from(interlock_core::book::RULES_NEWEST));
     for node in 1..=3 {
         let verify = format!("audit verify --node {node}");
-        let (_, view) = until(&guard, &verify, |_, view| view["records"].as_u64() > Some(0));
+        let (_, view) = until(&guard, &verify, |_, view| view["records"].as_u64() >= records);
         assert_eq!(view["node_id"], node);
     }
     let report = || format!("audit report --from 2020-01-01 --to {} --node 2", now());
@@ -101,7 +106,7 @@ fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
         until(&guard, &report(), |ended, view| ended.code == 0 && view["chain"]["unknown_on"] == json!([]));
     assert_eq!((&whole["node_id"], &whole["chain"]["same_on"]), (&json!(2), &json!([1, 3])));
     let change = &whole["changes"][0];
-    assert!(change["kind"] == "rules-raised" && change["key_id"].is_null(), "{whole}");
+    assert!(change["kind"] == "added" && change["key_id"].is_string(), "{whole}");
 
     nodes.retain(|id, _| *id == 2);
     let (_, status) = until(&guard, "cluster status", |ended, view| {
