@@ -13,7 +13,7 @@ const OLD_FAILOVER: &str = "kernel update";
 
 pub(crate) fn check(commit: &str) {
     let mut site = Site::new(archive::unpack(commit));
-    assert!(site.run("audit report --from 2026-01-01 --data-dir data-1").unwrap().contains(OLD_FAILOVER));
+    assert!(site.report("--data-dir=data-1").contains(OLD_FAILOVER));
     site.start_nodes(&[(1, "data-1"), (2, "data-2")]);
     let key = until("the key", || site.operate("key show val"));
 
@@ -21,7 +21,7 @@ pub(crate) fn check(commit: &str) {
     site.wait_for_rule_version(RULES_PREVIOUS);
     let refusal = site.operate("cluster raise-rules").unwrap_err();
     assert!(refusal.contains("node 3 did not report its rule version"), "{refusal}");
-    assert!(site.operate("audit report --from 2026-01-01").unwrap().to_string().contains(OLD_FAILOVER));
+    assert!(site.report("--config=operator.toml").contains(OLD_FAILOVER));
 
     let last_height = key["reach_height"].as_i64().unwrap();
 

@@ -125,6 +125,13 @@ impl Site {
             .map_err(|error| error.to_string())
     }
 
+    /// The report of a period that has not ended. Its exit code says so, and is no failure here.
+    pub(crate) fn report(&self, source: &str) -> String {
+        let mut command = Command::new(interlock());
+        command.args(["audit", "report", "--from=2026-01-01", "--to=2200-01-01", source]);
+        String::from_utf8(command.current_dir(self.directory.path()).output().unwrap().stdout).unwrap()
+    }
+
     pub(crate) fn operate(&mut self, line: &str) -> Result<Value, String> {
         self.processes.iter_mut().for_each(|process| process.must_run().unwrap());
         let answer = self.run(&format!("{line} --config operator.toml --output json"))?;
