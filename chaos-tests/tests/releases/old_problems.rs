@@ -5,9 +5,12 @@ use interlock_core::generic::GenericClaim;
 use interlock_core::{ChainIdentity, Claim, ClusterId, Policy, PublicKey, State, cometbft::CometbftClaim};
 use interlock_disk::RealDisk;
 use interlock_store::{FoundingMember, RestorePurpose, WalOptions};
+use interlock_testkit::ports::free_port;
 use interlock_testkit::wait::until;
+use interlock_toychain::Address;
 use tempfile::TempDir;
 
+use crate::archive;
 use crate::site::Site;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
@@ -58,5 +61,22 @@ fn the_first_release_gave_one_public_key_two_protocols() {
         let status = site.operate("cluster status")?.to_string();
         let is_named = |kind| status.contains(&format!("{kind:?}"));
         if is_named("two_protocols") && is_named("old_rules") { Ok(()) } else { Err(status) }
+    });
+}
+
+/// A newer key counts as blind instead.
+#[test]
+fn a_key_of_the_first_release_has_no_witness() {
+    let mut site = Site::new(archive::unpack("44eeead"));
+    site.start_nodes(&[(1, "data-1"), (2, "data-2")]);
+    site.start_signer(&Address::Tcp {
+        peer_id: None,
+        host: "127.0.0.1".to_owned(),
+        port: free_port().unwrap(),
+    });
+
+    until("the advice", || {
+        let status = site.printed("status --config operator.toml --output json");
+        if status.contains("\"no_freeze\"") { Ok(()) } else { Err(status) }
     });
 }

@@ -10,10 +10,11 @@ use crate::site::Site;
 
 /// The reason of a failover in each archive.
 const OLD_FAILOVER: &str = "kernel update";
+const REPORT: &str = "audit report --from 2026-01-01 --to 2200-01-01";
 
 pub(crate) fn check(commit: &str) {
     let mut site = Site::new(archive::unpack(commit));
-    assert!(site.report("--data-dir=data-1").contains(OLD_FAILOVER));
+    assert!(site.printed(&format!("{REPORT} --data-dir data-1")).contains(OLD_FAILOVER));
     site.start_nodes(&[(1, "data-1"), (2, "data-2")]);
     let key = until("the key", || site.operate("key show val"));
 
@@ -21,7 +22,7 @@ pub(crate) fn check(commit: &str) {
     site.wait_for_rule_version(RULES_PREVIOUS);
     let refusal = site.operate("cluster raise-rules").unwrap_err();
     assert!(refusal.contains("node 3 did not report its rule version"), "{refusal}");
-    assert!(site.report("--config=operator.toml").contains(OLD_FAILOVER));
+    assert!(site.printed(&format!("{REPORT} --config operator.toml")).contains(OLD_FAILOVER));
 
     let last_height = key["reach_height"].as_i64().unwrap();
 

@@ -92,7 +92,8 @@ impl Site {
     }
 
     pub(crate) fn start_signer(&mut self, validator_node: &Address) {
-        let key = "[[key]]\nname = 'val'\nchain_id = 'chain-a'\nkey_file = 'val.json'\n";
+        let key = "[[key]]\nname = 'val'\nchain_id = 'chain-a'\nkey_file = 'val.json'\n\
+            witness.on_foreign = 'freeze'\n";
         let node = format!("[[key.node]]\nname = 'node-alpha'\naddress = '{validator_node}'\n");
         let settings =
             format!("state_dir = 'state-alpha'\n{}{key}{node}", self.client_settings("signer-alpha"));
@@ -125,11 +126,11 @@ impl Site {
             .map_err(|error| error.to_string())
     }
 
-    /// The report of a period that has not ended. Its exit code says so, and is no failure here.
-    pub(crate) fn report(&self, source: &str) -> String {
+    /// What the command prints with any exit code. That of a report or a status also says whether all is well.
+    pub(crate) fn printed(&self, line: &str) -> String {
         let mut command = Command::new(interlock());
-        command.args(["audit", "report", "--from=2026-01-01", "--to=2200-01-01", source]);
-        String::from_utf8(command.current_dir(self.directory.path()).output().unwrap().stdout).unwrap()
+        command.args(line.split(' ')).current_dir(self.directory.path());
+        String::from_utf8(command.output().unwrap().stdout).unwrap()
     }
 
     pub(crate) fn operate(&mut self, line: &str) -> Result<Value, String> {

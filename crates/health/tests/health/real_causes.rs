@@ -38,7 +38,8 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         DiskFilling | DiskAlmostFull => (CLOCKS, "another_program_fills_the_disk"),
 
         TwoProtocols | OldRules => (RELEASES, "the_first_release_gave_one_public_key_two_protocols"),
-        NoKeys | OldDefaults | NoFreeze => (KEYS, "keys_were_added_under_old_rules"),
+        NoFreeze => (RELEASES, "a_key_of_the_first_release_has_no_witness"),
+        NoKeys | OldDefaults => (KEYS, "a_new_cluster_gets_a_key_with_an_old_default"),
         Refused | ForeignSignature | Frozen => (KEYS, "a_validator_node_jumps_and_a_copy_signs"),
         Slow | Silent => (KEYS, "a_standby_is_asked_late_and_the_chain_halts"),
 

@@ -14,7 +14,7 @@ const BLOCK_TIME: Duration = Duration::from_secs(2);
 const BLOCKS_FOR_RHYTHM: usize = 8;
 
 #[test]
-fn keys_were_added_under_old_rules() {
+fn a_new_cluster_gets_a_key_with_an_old_default() {
     let mut world = World::formatted(Kind::Ed25519, 1);
     let add = |name, kind| {
         format!(
@@ -31,9 +31,6 @@ fn keys_were_added_under_old_rules() {
         let old_default = Policy::default().max_jump_heights;
         world.must(&format!("key policy baker --max-jump {old_default} --reason test"));
     });
-
-    world.chain.witness = world.chain.witness.replace("on_foreign = 'freeze'", "");
-    world.raises(&[Problem::NoFreeze], |world| world.add_machine(ALPHA));
 }
 
 #[test]
