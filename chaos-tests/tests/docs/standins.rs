@@ -69,6 +69,9 @@ cd "$root${from#*:}"
 for file in $(find . -name '*.toml'); do mkdir -p "$to/${file%/*}"; sed "s|$root||" "$file" > "$to/$file"; done
 "#;
 
+/// `ssh` removes the directory of a host from the paths in its output, but cannot see encoded ones.
+const BASE64: &str = "#!/bin/sh\nsed \"s|$ROOT||g\" | command -p base64 \"$@\"\n";
+
 /// The test has only one user.
 const RUNUSER: &str = "#!/bin/sh\n[ \"$1 $3\" = \"-u --\" ] || exit 2\nshift 3\nexec \"$@\"\n";
 const CHOWN: &str = "#!/bin/sh\nexit 0\n";
@@ -83,6 +86,7 @@ pub(crate) fn write(directory: &Path, program: &Path) {
         ("move-paths", MOVE_PATHS),
         ("scp", SCP),
         ("rsync", RSYNC),
+        ("base64", BASE64),
         ("apt-get", APT_GET),
         ("runuser", RUNUSER),
         ("chown", CHOWN),
