@@ -77,6 +77,6 @@ fn a_key_of_the_first_release_has_no_witness() {
 
     until("the advice", || {
         let status = site.printed("status --config operator.toml --output json");
-        if status.contains("\"no_freeze\"") { Ok(()) } else { Err(status) }
+        if status.contains(r#""no_freeze""#) { Ok(()) } else { Err(status) }
     });
 }
