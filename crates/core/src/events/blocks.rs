@@ -26,7 +26,7 @@ pub struct ChainRecord {
     is_watched: bool,
     #[n(3)]
     pub standing: Option<Standing>,
-    /// `None`: the key has had no block since [`super::RULES_WITH_ACCOUNTS`].
+    /// `None`: the key has had no block since rule version 9.
     #[n(4)]
     pub account: Option<Account>,
 }
