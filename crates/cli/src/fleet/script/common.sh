@@ -9,7 +9,8 @@ service="$as_service interlock"
 fail() { echo "error: $*" >&2; exit 1; }
 
 # Scripts add lines to this file, which would damage UTF-16. So they stop before their first change.
-[ ! -e machines ] || tr -d '\0' <machines | cmp -s - machines || fail "the file 'machines' is not UTF-8: save it as UTF-8"
+# The file is read only once, because another script may add a line meanwhile.
+[ ! -e machines ] || [ "$(tr -dc '\0' <machines | wc -c)" -eq 0 ] || fail "the file 'machines' is not UTF-8: save it as UTF-8"
 
 # plain TEXT: another shell will read it.
 plain() {
