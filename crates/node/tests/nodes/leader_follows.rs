@@ -60,6 +60,8 @@ async fn two_regions(leader_follows_lease: bool) -> Cluster {
     // A leader that an operator chose would not follow the leases.
     while cluster.leader().await == 2 {
         cluster.stop(2).await;
+        // A leader that returns at once can go on leading.
+        eventually("another leader", async || (cluster.leader().await != 2).then_some(())).await;
         cluster.start(2).await;
     }
     cluster
