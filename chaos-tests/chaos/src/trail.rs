@@ -186,6 +186,8 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
         Action::ExplainHeight { .. } => Item::Other { what: "height explained".to_owned() },
         Action::SetShare { .. } => Item::Other { what: "share set".to_owned() },
         Action::Announce { .. } => Item::Other { what: "work announced".to_owned() },
+        Action::Fleet(_) => Item::Other { what: "fleet changed".to_owned() },
+        Action::SetTeam { .. } => Item::Other { what: "team set".to_owned() },
         Action::Witness { .. } => Item::Other { what: "witnessed".to_owned() },
         Action::SetAutomation { .. } | Action::SetMaintenance { .. } | Action::SetPrimary { .. } => {
             Item::Other { what: "automation set".to_owned() }

@@ -102,10 +102,9 @@ fn set_up_alarms(machines: &Machines, receiver: &Server) {
         block.text = block.text.replace("token_file", &to_the_test);
         super::judge(machines, &section, &block, &machines.run_block(&block));
     }
-    for guard in ["10.1.1.1", "10.2.2.1", "10.3.3.1"] {
-        machines.adapt(&[("ssh 10.1.1.1", &format!("ssh {guard}"))]);
+    for (id, guard) in (1..).zip(["10.1.1.1", "10.2.2.1", "10.3.3.1"]) {
+        machines.adapt(&[("ssh 10.1.1.1", &format!("ssh {guard}")), ("--node 1", &format!("--node {id}"))]);
         follow(machines, &format!("{ALARMS}#Restart the guard nodes"));
-        wait_until_guard_nodes_are_in_order(machines);
     }
 
     follow(machines, &format!("{ALARMS}#Test the receivers"));

@@ -12,7 +12,7 @@ pub(crate) const GUARD_NODE: &str = "guide/replace.md#A guard node";
 pub(crate) const HOST: &str = "guide/replace.md#The host of a signer";
 pub(crate) const SIGNER: &str = "operating/replace-a-machine.md#A signer";
 pub(crate) const ADD_SIGNER: &str = "operating/replace-a-machine.md#Add or remove a signer";
-pub(crate) const RENEW: &str = "guide/upgrade.md#Renew the certificates";
+pub(crate) const RENEW: &str = "operating/certificates.md#Renew the fleet";
 pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three machines";
 
 #[test]

@@ -18,6 +18,7 @@ mod checks;
 mod guard_nodes;
 mod holders;
 mod members;
+mod renewal;
 mod second_process;
 mod slow;
 mod split;

@@ -11,8 +11,8 @@ use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
 use crate::watchdog::{MANAGER_LIMIT, UnitError, state_of_unit};
 use interlock_client::{
-    CallLimits, Channels, ChannelsError, GetKeyError, GuardClient, KeySelector, LOOK_EVERY, LeaderClient,
-    MemberFile, Repeat, TlsError, TlsMaterial, get_key,
+    CallLimits, Channels, ChannelsError, CheckIn, GetKeyError, GuardClient, KeptFile, KeySelector,
+    LeaderClient, MemberFile, Repeat, TlsError, TlsMaterial, get_key,
 };
 use interlock_core::{ClusterId, Holder, Incarnation, KeyId, KeyName, SignerId};
 use interlock_proto::{ConversionError, Role};
@@ -86,6 +86,7 @@ pub struct Agent {
     notes: Sender<Note>,
     ended: Ended,
     channels: Channels,
+    check_in: CheckIn,
     _certificates: JoinSet<()>,
     _lock: std::fs::File,
 }
@@ -120,12 +121,18 @@ impl Agent {
         };
         let (notes, ended) = start_control(config, timeline, &me, caller)?;
         let mut certificates = JoinSet::new();
-        certificates.spawn(tls.keep_fresh(LOOK_EVERY));
-        Ok(Self { me, notes, ended, channels, _certificates: certificates, _lock: lock })
+        let check_in = CheckIn::of_service(&tls, &config.state_dir);
+        certificates.spawn(channels.clone().keep_checking_in(check_in.clone()));
+        Ok(Self { me, notes, ended, channels, check_in, _certificates: certificates, _lock: lock })
     }
 
     pub fn holder(&self) -> &Holder {
         &self.me
+    }
+
+    /// What this agent reports about itself.
+    pub fn check_in(&self) -> &CheckIn {
+        &self.check_in
     }
 
     /// The channels to the guard nodes. They follow changes of the configuration.
@@ -166,7 +173,7 @@ pub async fn check_start(config: &AgentConfig, ask_guard: bool) -> Result<(), Ag
 }
 
 fn open_certificate(config: &AgentConfig) -> Result<(TlsMaterial, SignerId), AgentError> {
-    let tls = config.tls.load()?;
+    let tls = config.tls.load_with(KeptFile::of_service(&config.state_dir))?;
     let not_a_signer = || AgentError::NotASigner { found: tls.identity().to_string() };
     if tls.identity().role != Role::Signer {
         return Err(not_a_signer());

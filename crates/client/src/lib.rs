@@ -18,6 +18,7 @@ mod clock;
 mod config;
 #[cfg(feature = "fake-guard")]
 pub mod fake_guard;
+mod fleet;
 mod follower;
 mod guard;
 mod guard_sessions;
@@ -56,6 +57,8 @@ pub use guard_sessions::GuardSessions;
 pub use interlock_core::Refusal;
 pub use interlock_permit::{Closed, NoPermit, Reservation, Window};
 pub use interlock_permit::{EchoMismatch, Permit};
+#[doc(hidden)]
+pub use interlock_tls::{CheckIn, KeptFile};
 pub use key_health::KeyHealth;
 pub use key_state::{KeyState, frozen_reason};
 pub use leader::{CallLimits, CallOutcome, LeaderClient, Repeat};

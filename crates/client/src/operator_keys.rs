@@ -54,6 +54,11 @@ impl OperatorClient {
         self.change(request, |mut rpc, request| async move { rpc.set_primary(request).await }).await
     }
 
+    /// Passes a key to another team.
+    pub async fn set_team(&self, request: v1::SetTeamRequest) -> Result<Change, OperatorError> {
+        self.change(request, |mut rpc, request| async move { rpc.set_team(request).await }).await
+    }
+
     /// Raises a key's record to what it may have signed elsewhere.
     pub async fn import_claim(&self, request: v1::ImportClaimRequest) -> Result<Change, OperatorError> {
         self.change(request, |mut rpc, request| async move { rpc.import_claim(request).await }).await

@@ -3,6 +3,7 @@
 
 use crate::announcement::{Announcement, Step};
 use crate::cause::MoveCause;
+use crate::fleet::FleetChange;
 use crate::freeze::FreezeNote;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
@@ -289,6 +290,20 @@ pub enum Action {
         #[n(0)]
         height: u64,
     },
+    /// Changes what the cluster knows about its processes. It is about no key (R37).
+    #[n(25)]
+    Fleet(#[n(0)] Box<FleetChange>),
+    /// Passes the key to the team whose patterns match this name (R37).
+    #[n(26)]
+    SetTeam {
+        /// The record version that the sender saw.
+        #[n(0)]
+        expected_version: u64,
+        #[n(1)]
+        team_name: KeyName,
+        #[n(2)]
+        reason: Reason,
+    },
 }
 
 fn is_empty<T>(list: &&Vec<T>) -> bool {
@@ -333,6 +348,8 @@ impl Action {
             | Self::SetAutomation { .. }
             | Self::SetMaintenance { .. }
             | Self::Announce { .. }
+            | Self::Fleet(_)
+            | Self::SetTeam { .. }
             | Self::Remove { .. }
             | Self::Report { .. }
             | Self::DiscardJump { .. }

@@ -54,6 +54,7 @@ pub(crate) fn record() -> KeyRecord {
         freezes_by_default: false,
         explained_height: None,
         freeze_note: None,
+        team_name: None,
         primary: None,
     }
 }

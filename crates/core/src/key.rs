@@ -370,6 +370,9 @@ pub struct KeyRecord {
     /// Invariant: only while the key is frozen. Ask [`Self::freeze`].
     #[n(20)]
     pub freeze_note: Option<Box<crate::FreezeNote>>,
+    /// Set if the key has passed to another team. Ask [`Self::name_for_teams`]. No rule reads this.
+    #[n(21)]
+    pub team_name: Option<Box<KeyName>>,
 }
 
 /// See [`KeyRecord::primary`].
@@ -413,6 +416,11 @@ pub enum Unused {
 }
 
 impl KeyRecord {
+    /// The name that the patterns of a limited certificate must match.
+    pub fn name_for_teams(&self) -> &str {
+        self.team_name.as_deref().unwrap_or(&self.name).as_str()
+    }
+
     /// Whether the key was added to this cluster, and still waits for its first holder.
     pub fn never_had_a_lease(&self) -> bool {
         let is_added_after_restore =

@@ -24,6 +24,7 @@ mod denial_rule;
 mod denial_text;
 pub mod ethereum;
 pub mod events;
+pub mod fleet;
 mod floor;
 mod foresee;
 mod freeze;

@@ -220,6 +220,22 @@ pub(crate) fn set_automation(
     Ok(Verdict::Changed { version: record.version })
 }
 
+/// A retired key can pass too, because its trail belongs to a team.
+pub(crate) fn set_team(
+    record: &mut KeyRecord,
+    expected: u64,
+    team_name: &crate::KeyName,
+) -> Result<Verdict, Denial> {
+    if record.name_for_teams() == team_name.as_str() {
+        return Ok(already_done(record));
+    }
+    check_version(record, expected)?;
+
+    record.team_name = (*team_name != record.name).then(|| Box::new(team_name.clone()));
+    record.version = record.version.saturating_add(1);
+    Ok(Verdict::Changed { version: record.version })
+}
+
 /// Naming the same primary again ends its suspension.
 pub(crate) fn set_primary(
     record: &mut KeyRecord,

@@ -142,6 +142,8 @@ kinds! {
     BeaconsBlind "beacons_blind" Warning Report [] Problem "docs/operating/ethereum.md",
     CertificateExpires "certificate_expires" Warning Report [] Problem "InterlockCertificateExpires",
     CertificateFilesWrong "certificate_files_wrong" Warning Report [] CertificateFilesWrong "InterlockCertificateFilesWrong",
+    WouldNotStart "would_not_start" Warning Report [] Problem "docs/operating/on-call.md",
+    ReceiversDiffer "receivers_differ" Warning Own [] Problem "docs/guide/alarms.md",
     RevocationsMissing "revocations_missing" Warning Report [] Problem "IL-0096",
     TokenExpires "token_expires" Warning Report [] TokenExpires "InterlockTokenExpires",
     AlarmsUndelivered "alarms_undelivered" Critical Report [] Problem "InterlockAlarmNotDelivered",

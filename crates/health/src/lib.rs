@@ -17,6 +17,7 @@ mod answers;
 mod assessment;
 mod causes;
 mod chain;
+mod check_ins;
 mod cluster;
 mod expiry;
 pub mod incident;
@@ -31,6 +32,7 @@ mod rhythm;
 mod shares;
 mod signers;
 mod slow;
+pub mod stop;
 pub mod times;
 pub mod uptime;
 mod visibility;
@@ -39,6 +41,7 @@ pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
 pub use causes::link_causes;
 pub use chain::{ChainFacts, CopyResponse, Downtime, OwnKeyFile, WatchedNode};
+pub use check_ins::{Receivers, assess_receivers, assess_start, sender_of};
 pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster, assess_rules};
 pub use expiry::{SpaceTrend, assess_upkeep, rough_time, urgency};
 pub use interlock_core::witness::Standing;
@@ -49,7 +52,7 @@ pub use probe::{
     Check, Found, KeyCounts, SignerProbeFacts, node_probe, render, signer_probe, web3signer_probe,
 };
 pub use problem::{Problem, Severity, Subject};
-pub use process::{Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
+pub use process::{BEHIND_ENTRIES_MAX, Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
 pub use report::{
     COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, ShareAnswer,
     Shares, SignerReport, Unreadable, one_line,

@@ -7,7 +7,7 @@ use crate::report::{ForkReport, Unreadable};
 use interlock_core::SignerId;
 
 /// If a node lacks more committed entries than this, it is still catching up.
-const BEHIND_ENTRIES_MAX: u64 = 1_000;
+pub const BEHIND_ENTRIES_MAX: u64 = 1_000;
 /// Room for some segments of the log and a snapshot. With less space, the next write could fail.
 const FREE_BYTES_MIN: u64 = 128 * MIB;
 pub(crate) const MIB: u64 = 1024 * 1024;
@@ -45,6 +45,8 @@ pub struct NodeFacts {
     pub certificates: Vec<Certificate>,
     /// Why it does not use its certificate files.
     pub certificate_error: Option<String>,
+    /// Why it would not start again.
+    pub start_error: Option<String>,
     /// Revoked certificates that its list lacks.
     pub missing_serials: Vec<String>,
     /// Why alarms did not reach the webhook.
@@ -81,7 +83,7 @@ pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
         critical(Kind::NodeUnconfirmed, (!facts.is_state_confirmed).then(|| unconfirmed.to_owned())),
         warning(Kind::NodeBehind, (!facts.has_caught_up()).then_some(behind)),
         critical(Kind::DiskAlmostFull, space),
-        warning(Kind::CertificateFilesWrong, with("new certificates not used", &facts.certificate_error)),
+        crate::assess_start(node, facts.certificate_error.as_deref(), facts.start_error.as_deref()),
         critical(Kind::AlarmsUndelivered, with("alarms did not reach the webhook", &facts.webhook_error)).or(
             warning(Kind::AlarmsUndelivered, with("it cannot post to the webhook", &facts.receiver_error)),
         ),

@@ -69,6 +69,8 @@ pub struct KeyReport {
     pub too_long: Option<String>,
     /// Shares of an earlier split are beside its share file.
     pub has_old_shares: bool,
+    /// Why it has no connection to a validator node.
+    pub node_error: Option<String>,
 }
 
 impl SignerReport {

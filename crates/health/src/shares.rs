@@ -42,6 +42,12 @@ pub(crate) fn assess_shares(
     Some(((answering, all), problem))
 }
 
+/// Why this signer gives no part for a vote, as the holder sees it.
+pub(crate) fn share_fault(facts: &KeyFacts<'_>, name: &SignerId) -> Option<&'static str> {
+    let shares = facts.holder.as_ref().filter(|holder| holder.is_connected())?.report?.shares.as_ref()?;
+    fault(facts, name, (*shares.cosigners.get(name)?)?)
+}
+
 /// New shares make a stolen one useless only when the other old shares are gone.
 pub(crate) fn assess_old_shares(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
     let signers = facts.holder.iter().chain(facts.others);

@@ -55,6 +55,12 @@ impl SignerFacts<'_> {
         self.report.is_some_and(|report| report.is_cosigner_only)
     }
 
+    /// The end of a text about its validator node.
+    fn node_error(&self) -> String {
+        let error = self.report.and_then(|report| report.node_error.as_ref());
+        error.map(|error| format!(": {error}")).unwrap_or_default()
+    }
+
     /// Why it cannot use the key. `None`: it can, or it is not connected.
     fn fault(&self, facts: &KeyFacts<'_>) -> Option<&'static str> {
         let is_split = self.report.is_some_and(|report| report.shares.is_some());
@@ -126,7 +132,11 @@ pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec
         Link::Closed(lasted) => add(Kind::HolderGone, "has disconnected", Some(lasted)),
         Link::Silent(lasted) => add(Kind::HolderSilent, "is unreachable", Some(lasted)),
         Link::Open { node_gone: lasted @ Some(_), .. } if facts.needs_node() => {
-            add(Kind::HolderWithoutNode, &format!("lost its {}", facts.asker()), lasted);
+            add(
+                Kind::HolderWithoutNode,
+                &format!("lost its {}{}", facts.asker(), holder.node_error()),
+                lasted,
+            );
         }
         Link::Open { catching_up: lasted @ Some(_), .. } => {
             add(Kind::HolderCatchingUp, "has a validator node that is catching up", lasted);
@@ -196,7 +206,7 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::Open { node_gone: lasted @ Some(_), .. } => {
             return problem(
                 Kind::SignerWithoutNode,
-                &format!("it has no connection to a {}", facts.asker()),
+                &format!("it has no connection to a {}{}", facts.asker(), signer.node_error()),
                 lasted,
             );
         }

@@ -40,3 +40,8 @@ pub use {
     random::random_bytes,
     worker::{Worker, disk_takes_time, processors, rest, yield_to_others},
 };
+
+/// The name that this machine gives itself.
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}

@@ -1,7 +1,7 @@
 //! Opens the key of a `signer.toml` for the library. The signer reads the same file, with all its sections.
 
 use interlock_client::{
-    Channels, GuardClient, GuardEndpoint, LOOK_EVERY, LeaderClient, MemberFile, Sessions, TlsFiles,
+    Channels, CheckIn, GuardClient, GuardEndpoint, KeptFile, LeaderClient, MemberFile, Sessions, TlsFiles,
 };
 use interlock_core::{ChainId, Holder, Incarnation, KeyName};
 use interlock_disk::{DirectoryLock, RealDisk};
@@ -75,11 +75,11 @@ fn start(path: &Path) -> Result<(Arc<LeasedSigner>, Process), Box<dyn Error>> {
     let section = config.key.first().filter(|key| config.key.len() == 1 && key.protocol == "generic");
     let section = section.ok_or("the library needs exactly one [[key]], with protocol = \"generic\"")?;
     let directory = path.parent().unwrap_or(Path::new(""));
-    let tls = config.tls.relative_to(directory).load()?;
+    let state_dir = &directory.join(&config.state_dir);
+    let tls = config.tls.relative_to(directory).load_with(KeptFile::of_service(state_dir))?;
     let signer = signer_name(tls.identity())
         .ok_or("give the certificate of a signer: `interlock pki issue --role signer`")?;
 
-    let state_dir = &directory.join(&config.state_dir);
     let state_lock = Arc::new(lock_state_dir(&RealDisk, state_dir)?);
     let name = KeyName::parse(&section.name)?;
     let chain_id = ChainId::parse(&section.chain_id)?;
@@ -96,7 +96,10 @@ fn start(path: &Path) -> Result<(Arc<LeasedSigner>, Process), Box<dyn Error>> {
         Channels::new(&config.guard, &tls)?.following(Some(watermark.cluster()), Some(members)),
     );
     let guard = &GuardClient::new(leader.clone(), watermark.cluster(), incarnation, timing.attempt_timeout());
-    let mut background = JoinSet::from_iter([tls.keep_fresh(LOOK_EVERY)]);
+    let mut background = JoinSet::from_iter([leader
+        .channels()
+        .clone()
+        .keep_checking_in(CheckIn::of_service(&tls, state_dir))]);
     let undecided = Undecided::default();
     let key = KeyToStart { name, chain_id, key, watermark, is_split: false, has_nodes: true, undecided };
     let start =

@@ -29,7 +29,7 @@ pub use config::NodeConfig;
 pub use consensus::raft::founders_digest;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on};
 pub use interlock_telemetry::http::TokenError;
-pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
+pub use run::{RunningNode, StartError, StopError, check_data, check_restart, check_start, start, start_on};
 pub use web::http::set_help_pages;
 
 /// Errors of a data directory. The command line reports each of them differently.

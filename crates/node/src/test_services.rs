@@ -89,6 +89,7 @@ impl LoneNode {
         let dir = tempfile::tempdir().unwrap();
         let tls = crate::common::tls::load(
             &CaDirectory::new(dir.path()).issue(&interlock_proto::Identity::node(1)),
+            interlock_tls::KeptFile::of_service(dir.path()),
             1,
         )
         .unwrap();
@@ -106,6 +107,7 @@ impl LoneNode {
         let sync_notices = Arc::clone(&peers.sync_notices);
         let cluster = Cluster::new(local, raft, state, sync_notices, patience);
         let health = Monitor {
+            check_in: interlock_tls::CheckIn::of_operator(&tls),
             cluster: Arc::new(cluster),
             sessions: Arc::default(),
             settings: Failover { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS, ..Failover::default() },

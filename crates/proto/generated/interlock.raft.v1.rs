@@ -383,6 +383,25 @@ pub struct RegionResponse {
     #[prost(uint64, tag = "4")]
     pub heard_agent_keys: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckInQuestion {
+    #[prost(message, optional, tag = "1")]
+    pub sender: ::core::option::Option<Sender>,
+    /// An encoded interlock.v1.CheckInRequest. Absent: the asker only wants to know whether this node serves.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub request: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckInAnswer {
+    #[prost(message, optional, tag = "1")]
+    pub presence: ::core::option::Option<Presence>,
+    /// An encoded interlock.v1.CheckInResponse.
+    #[prost(bytes = "vec", tag = "2")]
+    pub response: ::prost::alloc::vec::Vec<u8>,
+    /// Its state is confirmed, and it does not stop.
+    #[prost(bool, tag = "3")]
+    pub serves: bool,
+}
 /// Generated client implementations.
 pub mod raft_client {
     #![allow(
@@ -779,6 +798,28 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("interlock.raft.v1.Raft", "EventPage"));
             self.inner.unary(req, path, codec).await
         }
+        /// The check-in of one guard node at another one.
+        pub async fn check_in(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckInQuestion>,
+        ) -> std::result::Result<tonic::Response<super::CheckInAnswer>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.raft.v1.Raft/CheckIn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.raft.v1.Raft", "CheckIn"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -884,6 +925,11 @@ pub mod raft_server {
             tonic::Response<super::EventPageResponse>,
             tonic::Status,
         >;
+        /// The check-in of one guard node at another one.
+        async fn check_in(
+            &self,
+            request: tonic::Request<super::CheckInQuestion>,
+        ) -> std::result::Result<tonic::Response<super::CheckInAnswer>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct RaftServer<T> {
@@ -1514,6 +1560,49 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = EventPageSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.raft.v1.Raft/CheckIn" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckInSvc<T: Raft>(pub Arc<T>);
+                    impl<T: Raft> tonic::server::UnaryService<super::CheckInQuestion>
+                    for CheckInSvc<T> {
+                        type Response = super::CheckInAnswer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckInQuestion>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::check_in(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckInSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -274,6 +274,9 @@ pub struct Key {
     /// Only in ShowKey, for a key with a lease.
     #[prost(message, optional, tag = "62")]
     pub placement: ::core::option::Option<Placement>,
+    /// The name that the patterns of certificates match, if it is not the key's own.
+    #[prost(string, optional, tag = "63")]
+    pub team_name: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What the leader plans for a lease. The texts are for people.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -960,6 +963,9 @@ pub struct KeyDetails {
     /// Shares of an earlier split of this key are beside its share file.
     #[prost(bool, tag = "9")]
     pub old_shares: bool,
+    /// Why it has no connection to a validator node.
+    #[prost(string, optional, tag = "10")]
+    pub node_error: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The requests that were refused since the signer last signed a new height.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3710,6 +3716,18 @@ pub struct SetPrimaryRequest {
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTeamRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub expected_version: u64,
+    /// The patterns of certificates match this name from now on, instead of the key's own.
+    #[prost(string, tag = "3")]
+    pub team_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportClaimRequest {
     #[prost(bytes = "vec", tag = "1")]
@@ -4642,6 +4660,28 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SetPrimary"));
             self.inner.unary(req, path, codec).await
         }
+        /// Passes a key to another team. Not for a certificate that is limited to keys.
+        pub async fn set_team(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetTeamRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/SetTeam",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "SetTeam"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Raises a key's record to what the key may have signed elsewhere.
         pub async fn import_claim(
             &mut self,
@@ -5107,6 +5147,11 @@ pub mod operator_server {
         async fn set_primary(
             &self,
             request: tonic::Request<super::SetPrimaryRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
+        /// Passes a key to another team. Not for a certificate that is limited to keys.
+        async fn set_team(
+            &self,
+            request: tonic::Request<super::SetTeamRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
         /// Raises a key's record to what the key may have signed elsewhere.
         async fn import_claim(
@@ -6149,6 +6194,49 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetPrimarySvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/SetTeam" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTeamSvc<T: Operator>(pub Arc<T>);
+                    impl<T: Operator> tonic::server::UnaryService<super::SetTeamRequest>
+                    for SetTeamSvc<T> {
+                        type Response = super::ChangeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTeamRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::set_team(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetTeamSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -7603,6 +7691,883 @@ pub mod membership_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "interlock.v1.Membership";
     impl<T> tonic::server::NamedService for MembershipServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// The ID of a revocation list is the first 8 bytes of its SHA-256, big-endian.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckInRequest {
+    /// The IDs of the lists that the caller has.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub known_lists: ::prost::alloc::vec::Vec<u64>,
+    /// Lists that the node lacks, in DER.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub lists: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Only from guard nodes, signers and agents.
+    #[prost(message, optional, tag = "3")]
+    pub report: ::core::option::Option<ProcessReport>,
+    /// SHA-256 of the public key (SubjectPublicKeyInfo) for which the caller expects a certificate. Empty: none.
+    #[prost(bytes = "vec", tag = "4")]
+    pub awaited_key: ::prost::alloc::vec::Vec<u8>,
+    /// Only after `wants_request`.
+    #[prost(message, optional, tag = "5")]
+    pub request: ::core::option::Option<CertificateRequest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckInResponse {
+    /// The IDs of the lists that the node has.
+    #[prost(fixed64, repeated, tag = "1")]
+    pub known_lists: ::prost::alloc::vec::Vec<u64>,
+    /// Lists that the caller lacks, in DER.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub lists: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// An administrator renews the certificates.
+    #[prost(bool, tag = "3")]
+    pub wants_request: bool,
+    /// For `awaited_key`, with its intermediate certificates, in PEM.
+    #[prost(string, optional, tag = "4")]
+    pub certificate: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// It contains no secret.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProcessReport {
+    #[prost(string, tag = "1")]
+    pub version: ::prost::alloc::string::String,
+    /// The name that the machine gives itself.
+    #[prost(string, tag = "2")]
+    pub host: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub state_dir: ::prost::alloc::string::String,
+    /// A digest of the settings with which it runs, in hex. Absent: it has no file of settings.
+    #[prost(string, optional, tag = "4")]
+    pub settings: ::core::option::Option<::prost::alloc::string::String>,
+    /// Of the certificate in use: lower-case hex, and seconds since 1970.
+    #[prost(string, tag = "5")]
+    pub certificate_serial: ::prost::alloc::string::String,
+    #[prost(int64, tag = "6")]
+    pub certificate_expires_at: i64,
+    /// Why it does not use its certificate files, or a certificate that it has fetched.
+    #[prost(string, optional, tag = "7")]
+    pub certificate_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why it would not start again.
+    #[prost(string, optional, tag = "8")]
+    pub start_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only between guard nodes: a digest of each receiver of alarms.
+    #[prost(fixed64, repeated, tag = "9")]
+    pub receivers: ::prost::alloc::vec::Vec<u64>,
+    /// Only to a guard node: why a running key would not start again. A list of the fleet has it as `start_error`.
+    #[prost(string, optional, tag = "10")]
+    pub key_error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A request for a certificate, and who vouches for it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificateRequest {
+    /// PKCS #10 in DER. Its only extension is the DNS name of the owner.
+    #[prost(bytes = "vec", tag = "1")]
+    pub csr: ::prost::alloc::vec::Vec<u8>,
+    /// The certificate of who asks, then its intermediate certificates, in DER.
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub asker: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// By the key of `asker`, over "interlock certificate request v1\0" and `csr`.
+    #[prost(bytes = "vec", tag = "3")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFleetRequest {
+    /// Asks each process for a request to renew its certificate. They arrive within seconds.
+    #[prost(bool, tag = "1")]
+    pub ask_for_requests: bool,
+    /// Such as "signer alpha": also return the certificates of this owner.
+    #[prost(string, optional, tag = "2")]
+    pub certificates_of: ::core::option::Option<::prost::alloc::string::String>,
+    /// Answer from what this node knows, also without a quorum.
+    #[prost(bool, tag = "3")]
+    pub local: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListFleetResponse {
+    /// Each guard node, each signer of a key, and each other process that has checked in.
+    #[prost(message, repeated, tag = "1")]
+    pub processes: ::prost::alloc::vec::Vec<Process>,
+    /// Those that operators have submitted. Only for an operator without a limit.
+    #[prost(message, repeated, tag = "2")]
+    pub requests: ::prost::alloc::vec::Vec<CertificateRequest>,
+    /// In PEM.
+    #[prost(string, repeated, tag = "3")]
+    pub certificates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Process {
+    /// "node" or "signer". An agent is a signer.
+    #[prost(string, tag = "1")]
+    pub role: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent: it has not checked in lately.
+    #[prost(message, optional, tag = "3")]
+    pub report: ::core::option::Option<ProcessReport>,
+    /// Only after `ask_for_requests`.
+    #[prost(message, optional, tag = "4")]
+    pub request: ::core::option::Option<CertificateRequest>,
+    /// Of a signer, from the log. Absent: it has never run in this cluster.
+    #[prost(message, optional, tag = "5")]
+    pub home: ::core::option::Option<Home>,
+    /// The names by which the keys of a signer belong to teams, at most 16.
+    #[prost(string, repeated, tag = "6")]
+    pub team_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Why it has a grant to stop.
+    #[prost(string, optional, tag = "7")]
+    pub stop_reason: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Home {
+    #[prost(string, tag = "1")]
+    pub host: ::prost::alloc::string::String,
+    /// The IP address from which it has connected.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub state_dir: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeRequest {
+    /// In DER.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub lists: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SubmitResponse {
+    /// In PEM. Absent: the request waits for the CA.
+    #[prost(string, optional, tag = "1")]
+    pub certificate: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeliverCertificateRequest {
+    /// With its intermediate certificates, in PEM.
+    #[prost(string, tag = "1")]
+    pub certificate: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskStopRequest {
+    #[prost(enumeration = "StopStep", tag = "3")]
+    pub step: i32,
+    /// A random number of the caller. It tells its grant from that of another caller.
+    #[prost(fixed64, tag = "4")]
+    pub ticket: u64,
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(oneof = "ask_stop_request::Process", tags = "1, 2")]
+    pub process: ::core::option::Option<ask_stop_request::Process>,
+}
+/// Nested message and enum types in `AskStopRequest`.
+pub mod ask_stop_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Process {
+        #[prost(uint64, tag = "1")]
+        NodeId(u64),
+        #[prost(string, tag = "2")]
+        Signer(::prost::alloc::string::String),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AskStopResponse {
+    /// Why the process may not stop now. Absent: it may.
+    #[prost(string, optional, tag = "1")]
+    pub objection: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why the process is not in order now. Absent: it is.
+    #[prost(string, optional, tag = "2")]
+    pub trouble: ::core::option::Option<::prost::alloc::string::String>,
+    /// A random ID of each of its processes that runs. A restart gives a new one.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub runs: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StopStep {
+    /// Changes nothing.
+    Check = 0,
+    /// Takes the grant, or extends it. It expires after a minute.
+    Hold = 1,
+    /// Returns the grant.
+    End = 2,
+}
+impl StopStep {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Check => "STOP_STEP_CHECK",
+            Self::Hold => "STOP_STEP_HOLD",
+            Self::End => "STOP_STEP_END",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STOP_STEP_CHECK" => Some(Self::Check),
+            "STOP_STEP_HOLD" => Some(Self::Hold),
+            "STOP_STEP_END" => Some(Self::End),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod fleet_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct FleetClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl FleetClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> FleetClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> FleetClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            FleetClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Answered by any node. Each process calls it every few seconds, and an operator's command once.
+        pub async fn check_in(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckInRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckInResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/CheckIn",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Fleet", "CheckIn"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The processes that have checked in, and what the log has about the others.
+        pub async fn list_fleet(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListFleetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListFleetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/ListFleet",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Fleet", "ListFleet"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Answers when the log has the revocations of these lists.
+        pub async fn revoke(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeRequest>,
+        ) -> std::result::Result<tonic::Response<super::Nothing>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/Revoke",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Fleet", "Revoke"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores a request until the CA has signed it. Repeat it to get the certificate.
+        pub async fn submit_request(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CertificateRequest>,
+        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/SubmitRequest",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Fleet", "SubmitRequest"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Stores a certificate for the owner of its key.
+        pub async fn deliver_certificate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeliverCertificateRequest>,
+        ) -> std::result::Result<tonic::Response<super::Nothing>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/DeliverCertificate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Fleet", "DeliverCertificate"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Asks whether a process may stop now. Repeating it is harmless.
+        pub async fn ask_stop(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AskStopRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AskStopResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Fleet/AskStop",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Fleet", "AskStop"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod fleet_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with FleetServer.
+    #[async_trait]
+    pub trait Fleet: std::marker::Send + std::marker::Sync + 'static {
+        /// Answered by any node. Each process calls it every few seconds, and an operator's command once.
+        async fn check_in(
+            &self,
+            request: tonic::Request<super::CheckInRequest>,
+        ) -> std::result::Result<tonic::Response<super::CheckInResponse>, tonic::Status>;
+        /// The processes that have checked in, and what the log has about the others.
+        async fn list_fleet(
+            &self,
+            request: tonic::Request<super::ListFleetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListFleetResponse>,
+            tonic::Status,
+        >;
+        /// Answers when the log has the revocations of these lists.
+        async fn revoke(
+            &self,
+            request: tonic::Request<super::RevokeRequest>,
+        ) -> std::result::Result<tonic::Response<super::Nothing>, tonic::Status>;
+        /// Stores a request until the CA has signed it. Repeat it to get the certificate.
+        async fn submit_request(
+            &self,
+            request: tonic::Request<super::CertificateRequest>,
+        ) -> std::result::Result<tonic::Response<super::SubmitResponse>, tonic::Status>;
+        /// Stores a certificate for the owner of its key.
+        async fn deliver_certificate(
+            &self,
+            request: tonic::Request<super::DeliverCertificateRequest>,
+        ) -> std::result::Result<tonic::Response<super::Nothing>, tonic::Status>;
+        /// Asks whether a process may stop now. Repeating it is harmless.
+        async fn ask_stop(
+            &self,
+            request: tonic::Request<super::AskStopRequest>,
+        ) -> std::result::Result<tonic::Response<super::AskStopResponse>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct FleetServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> FleetServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for FleetServer<T>
+    where
+        T: Fleet,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/interlock.v1.Fleet/CheckIn" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckInSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::CheckInRequest>
+                    for CheckInSvc<T> {
+                        type Response = super::CheckInResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckInRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::check_in(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckInSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Fleet/ListFleet" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListFleetSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::ListFleetRequest>
+                    for ListFleetSvc<T> {
+                        type Response = super::ListFleetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListFleetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::list_fleet(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListFleetSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Fleet/Revoke" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::RevokeRequest>
+                    for RevokeSvc<T> {
+                        type Response = super::Nothing;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::revoke(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Fleet/SubmitRequest" => {
+                    #[allow(non_camel_case_types)]
+                    struct SubmitRequestSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::CertificateRequest>
+                    for SubmitRequestSvc<T> {
+                        type Response = super::SubmitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CertificateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::submit_request(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SubmitRequestSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Fleet/DeliverCertificate" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeliverCertificateSvc<T: Fleet>(pub Arc<T>);
+                    impl<
+                        T: Fleet,
+                    > tonic::server::UnaryService<super::DeliverCertificateRequest>
+                    for DeliverCertificateSvc<T> {
+                        type Response = super::Nothing;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeliverCertificateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::deliver_certificate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeliverCertificateSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Fleet/AskStop" => {
+                    #[allow(non_camel_case_types)]
+                    struct AskStopSvc<T: Fleet>(pub Arc<T>);
+                    impl<T: Fleet> tonic::server::UnaryService<super::AskStopRequest>
+                    for AskStopSvc<T> {
+                        type Response = super::AskStopResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AskStopRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Fleet>::ask_stop(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AskStopSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for FleetServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "interlock.v1.Fleet";
+    impl<T> tonic::server::NamedService for FleetServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -154,6 +154,7 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
         signers: record.signers.iter().map(SignerId::to_string).collect(),
         lease: Some(lease_to_wire(record.holder.as_ref(), record.epoch)),
         primary: record.primary.as_ref().map(|primary| primary.signer.to_string()),
+        team_name: record.team_name.as_ref().map(ToString::to_string),
         primary_suspended: matches!(&record.primary, Some(primary) if primary.is_suspended),
         placement: None,
         version: record.version,

@@ -54,6 +54,7 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         late: report.is_late,
         too_long: report.too_long.clone(),
         old_shares: report.has_old_shares,
+        node_error: report.node_error.clone(),
     };
     v1::SignerReport {
         disk_failed: report.disk_failed,
@@ -120,6 +121,7 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
         is_late: wire.late,
         too_long: wire.too_long.as_deref().map(one_line),
         has_old_shares: wire.old_shares,
+        node_error: wire.node_error.as_deref().map(one_line),
     })
 }
 
@@ -168,6 +170,7 @@ mod tests {
             (
                 KeyId([number; 32]),
                 KeyReport {
+                    node_error: Some("refused".into()),
                     fault: Some(fault),
                     refusals,
                     shares,

@@ -112,6 +112,11 @@ impl Identity {
         self.keys.as_ref().is_none_or(|keys| KeyPattern::any_matches(keys, key_name))
     }
 
+    /// Whether the limit includes a new signer with this name: `juno` has `juno-a`, but not `juno-testnet-a`.
+    pub fn reserves(&self, signer: &str) -> bool {
+        self.covers(signer) || signer.rsplit_once('-').is_some_and(|(key_name, _)| self.covers(key_name))
+    }
+
     /// The limit as texts. `None`: all keys.
     pub fn patterns(&self) -> Option<Vec<String>> {
         Some(self.keys.as_ref()?.iter().map(ToString::to_string).collect())

@@ -73,3 +73,13 @@ pub const SESSION_KEYS_MAX: usize = 100_000;
 
 /// Most keys that one heartbeat adds to its session, and most that it removes.
 pub const KEY_CHANGES_MAX: usize = 1000;
+
+/// For a message inside another message, or inside the log.
+pub fn encode(message: &impl prost::Message) -> Vec<u8> {
+    message.encode_to_vec()
+}
+
+/// `None`: the bytes are not such a message.
+pub fn decode<T: prost::Message + Default>(bytes: &[u8]) -> Option<T> {
+    T::decode(bytes).ok()
+}

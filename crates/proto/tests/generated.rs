@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
-const FILES: [&str; 6] = [
+const FILES: [&str; 7] = [
     "interlock/v1/types.proto",
     "interlock/v1/guard.proto",
     "interlock/v1/operator.proto",
     "interlock/v1/membership.proto",
+    "interlock/v1/fleet.proto",
     "interlock/raft/v1/raft.proto",
     "interlock/cosigner/v1/cosigner.proto",
 ];

@@ -1,6 +1,7 @@
 //! The file `revocations` in a data directory: the revocations that the node has loaded.
 //!
-//! The node refuses certificates by its CA file alone. This copy is for backups, and for a restore from this directory.
+//! The node refuses certificates by signed lists alone. These serial numbers are for backups, and for a restore from
+//! this directory.
 //! Invariant: a missing file means "unknown", because older releases wrote none. A damaged file is an error.
 
 use std::path::{Path, PathBuf};

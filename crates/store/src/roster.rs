@@ -74,15 +74,12 @@ impl Revocations {
     }
 
     /// What a node knows after it has loaded this CA file. It keeps the list of a CA that it no longer trusts, because
-    /// an old file brings that CA back. Only a newer list removes an entry, as some CAs do after a certificate expires.
+    /// an old file brings that CA back. No list removes an entry: it may come from a second administrator.
     pub fn after_loading(mut self, file: &Revocations) -> Revocations {
         for (authority, loaded) in &file.0 {
             let known = self.0.entry(authority.clone()).or_default();
-            if loaded.number > known.number {
-                known.clone_from(loaded);
-            } else {
-                known.serials.extend(loaded.serials.iter().cloned());
-            }
+            known.number = known.number.max(loaded.number);
+            known.serials.extend(loaded.serials.iter().cloned());
         }
         self
     }

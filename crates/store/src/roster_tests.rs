@@ -68,9 +68,9 @@ fn a_higher_number_does_not_excuse_a_missing_revocation() {
 }
 
 #[test]
-fn only_a_newer_list_removes_an_entry() {
-    assert_eq!(list(2, &["01"]).after_loading(&list(3, &["02"])), list(3, &["02"]));
-    for number in [1, 2] {
-        assert_eq!(list(2, &["01"]).after_loading(&list(number, &["02"])), list(2, &["01", "02"]));
+fn no_list_removes_an_entry() {
+    for number in [1, 2, 3] {
+        let known = list(2, &["01"]).after_loading(&list(number, &["02"]));
+        assert_eq!(known, list(number.max(2), &["01", "02"]));
     }
 }

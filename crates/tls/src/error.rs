@@ -34,12 +34,8 @@ pub enum TlsError {
     DoesNotConnect { path: PathBuf, role: &'static str, reason: String },
     #[error("no CA in {} signed the revocation list in this file; {}", path.display(), RESTORE)]
     ForeignList { path: PathBuf },
-    /// The new revocation list is older than the current one, or is missing.
-    #[error(
-        "the revocation list in {} is older than the loaded one: number {found}, not {known}. Revocations stay in force; install the newest ca.pem",
-        path.display()
-    )]
-    ListWentBack { path: PathBuf, known: String, found: String },
+    #[error("cannot keep revocations and certificates for the next start: {0}; make the directory writable")]
+    NotKept(interlock_disk::DiskError),
 }
 
 /// A new certificate does not repair the file of the CAs.

@@ -1,8 +1,9 @@
 //! The three files of a `[tls]` section.
 
 use crate::error::TlsError;
+use crate::kept::KeptFile;
 use crate::material::TlsMaterial;
-use crate::trust::{AuthorityList, Trust};
+use crate::trust::Trust;
 use interlock_document as document;
 use interlock_host::credentials;
 use serde::Deserialize;
@@ -28,7 +29,7 @@ pub struct TlsFiles {
 }
 
 /// The content of the files, all read at the same time.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) ca: Vec<u8>,
     pub(crate) cert: Vec<u8>,
@@ -45,12 +46,17 @@ impl TlsFiles {
 
     /// Reads and checks the three files.
     pub fn load(&self) -> Result<TlsMaterial, TlsError> {
-        TlsMaterial::load(self.clone())
+        TlsMaterial::load(self.clone(), None)
     }
 
-    /// Reads only the CA file, and returns what each CA in it has revoked.
-    pub fn revocation_lists(&self) -> Result<Vec<AuthorityList>, TlsError> {
-        Ok(Trust::parse(&self.ca, &self.read_ca()?)?.by_authority)
+    /// Like [`Self::load`], with the revocations and the renewed certificate that this file keeps. It writes nothing.
+    pub fn load_with(&self, kept: KeptFile) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::load(self.clone(), Some(kept))
+    }
+
+    /// Reads only the CA file, and adds these lists in DER.
+    pub fn trust(&self, lists: &[Vec<u8>]) -> Result<Trust, TlsError> {
+        Trust::parse(&self.ca, &self.read_ca()?, lists)
     }
 
     pub(crate) fn read_ca(&self) -> Result<Vec<u8>, TlsError> {

@@ -119,9 +119,6 @@ pub(crate) fn describe(error: &Error) -> &'static str {
     use CertificateError as Reason;
     let reason = match error {
         Error::InvalidCertificate(reason) => reason,
-        Error::InvalidCertRevocationList(_) => {
-            return "the revocation list of its CA is not usable; check that the CA may sign such lists";
-        }
         _ => return "a test connection failed; issue it with `interlock pki issue`",
     };
     match reason {

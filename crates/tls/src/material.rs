@@ -4,37 +4,27 @@
 //! certificate and key, but still uses a new CA file. So an invalid certificate of our own never delays a revocation.
 //! The identity in our certificate never changes, and no revocation is ever taken back.
 
-use crate::damage;
+use crate::current::{ALPN_H2, Current, first_facts, owner_in, private_key};
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of, unix_seconds};
 use crate::files::{Contents, TlsFiles};
 use crate::guarded::{AllOpen, Guarded, Open};
-use crate::handshake::{self, Failure};
-use crate::owner::{facts_of, owner_of};
+use crate::kept::{KEPT_FILE, Kept, KeptFile};
+use crate::owner::CertificateFacts;
+use crate::request::{Csr, RequestError, new_key};
 use crate::trust::{AuthorityList, Trust};
 use interlock_host::Mutex;
-use interlock_proto::Identity;
-use std::collections::BTreeMap;
+use interlock_proto::{Identity, v1};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
-use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
-use tokio_rustls::rustls::client::{Resumption, VerifierBuilderError, WebPkiServerVerifier};
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
-use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{CertificateError, ClientConfig, Error, ServerConfig};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::{TlsAcceptor, server};
-
-/// gRPC is HTTP/2.
-const ALPN_H2: &[u8] = b"h2";
-const ALPN_HTTP1: &[u8] = b"http/1.1";
+use zeroize::Zeroizing;
 
 /// The protocol of a server's port, above TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,28 +35,12 @@ pub enum Speaks {
     Http1,
 }
 
-/// One checked set of files.
-pub(crate) struct Current {
-    contents: Contents,
-    server: Arc<ServerConfig>,
-    /// The same for HTTP/1.1.
-    server_http1: Arc<ServerConfig>,
-    client: Arc<ClientConfig>,
-    clients: Arc<dyn ClientCertVerifier>,
-    servers: Arc<WebPkiServerVerifier>,
-    /// The number of the newest revocation list of each CA, including CAs that are no longer trusted.
-    numbers: BTreeMap<Vec<u8>, Vec<u8>>,
-    revoked: usize,
-    lists: Vec<AuthorityList>,
-    expiries: [Expiry; 2],
-    lifetime_seconds: i64,
-    generation: u64,
-}
-
 struct Inner {
     files: TlsFiles,
     identity: Identity,
     current: Mutex<Arc<Current>>,
+    /// Each change holds this lock, also while it waits for a disk. Readers need only `current`.
+    sources: Mutex<Sources>,
     lists: watch::Sender<Vec<AuthorityList>>,
     open: AllOpen,
     renewals: AtomicU64,
@@ -74,6 +48,26 @@ struct Inner {
     closed: AtomicU64,
     /// The problem, and when it was first found, in seconds since 1970.
     problem: Mutex<Option<(String, i64)>>,
+    /// The digest of the public key of [`Kept::next_key`].
+    awaited_key: Mutex<Option<[u8; 32]>>,
+}
+
+/// What the current certificates are made of.
+struct Sources {
+    /// The files, when they were last accepted.
+    read: Contents,
+    kept: Kept,
+    /// `None`: the process keeps everything only in memory.
+    file: Option<KeptFile>,
+}
+
+/// Why a certificate is not requested, or not used.
+#[derive(Debug, thiserror::Error)]
+pub enum RenewalError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
 }
 
 /// The current certificates, and our identity in them. Cheap to clone. Clones share the certificates.
@@ -115,20 +109,31 @@ pub struct TlsStatus {
 }
 
 impl TlsMaterial {
-    pub(crate) fn load(files: TlsFiles) -> Result<Self, TlsError> {
-        let contents = files.read()?;
-        let identity = owner(&files, &contents)?;
-        let current = Current::build(&files, &identity, contents, None)?;
+    pub(crate) fn load(files: TlsFiles, file: Option<KeptFile>) -> Result<Self, TlsError> {
+        let read = files.read()?;
+        let identity = owner_in(&files, &read.cert)?;
+        let stored = file.as_ref().map(KeptFile::read).transpose().unwrap_or_else(|error| {
+            tracing::error!("kept certificates and revocations not used, only the files of [tls]: {error}");
+            None
+        });
+        let stored = stored.unwrap_or_default();
+        let current = Current::newest(&files, &identity, &read, &stored, None)?;
+
+        let awaited_key = Csr::new(&stored.next_key, &identity).ok().map(|csr| csr.key_digest());
+        let mut sources = Sources { read, kept: stored, file };
+        sources.keep_lists(&current.trust);
         let inner = Inner {
             files,
             identity,
-            lists: watch::Sender::new(current.lists.clone()),
+            lists: watch::Sender::new(current.trust.by_authority()),
             current: Mutex::new(Arc::new(current)),
+            sources: Mutex::new(sources),
             open: AllOpen::default(),
             renewals: AtomicU64::new(0),
             refused: AtomicU64::new(0),
             closed: AtomicU64::new(0),
             problem: Mutex::new(None),
+            awaited_key: Mutex::new(awaited_key),
         };
         Ok(Self { inner: Arc::new(inner) })
     }
@@ -138,17 +143,28 @@ impl TlsMaterial {
         &self.inner.identity
     }
 
-    /// For how long its own certificate was issued.
+    /// Our certificate that is in use.
+    pub fn certificate(&self) -> CertificateFacts {
+        self.current().own.clone()
+    }
+
+    /// For how long our own certificate was issued.
     pub fn lifetime_seconds(&self) -> i64 {
-        self.current().lifetime_seconds
+        let own = &self.current().own;
+        own.until_unix_seconds.saturating_sub(own.from_unix_seconds)
+    }
+
+    pub fn trust(&self) -> Arc<Trust> {
+        Arc::clone(&self.current().trust)
     }
 
     pub fn status(&self) -> TlsStatus {
         let (inner, current) = (&self.inner, self.current());
         let problem = inner.problem.lock().clone();
+        let own = Expiry { of: Of::Own, at_unix_seconds: current.own.until_unix_seconds };
         TlsStatus {
-            expiries: current.expiries,
-            revoked: current.revoked,
+            expiries: [own, current.trust.expiry],
+            revoked: current.trust.verifier.revoked_count(),
             renewals: inner.renewals.load(Ordering::Relaxed),
             refused: inner.refused.load(Ordering::Relaxed),
             closed: inner.closed.load(Ordering::Relaxed),
@@ -166,63 +182,161 @@ impl TlsMaterial {
         Arc::clone(&self.inner.current.lock())
     }
 
-    /// Checks the files, and uses them if they are new and valid. This reads files.
+    /// Checks the files, and uses them if they are new and valid. This reads and writes files.
     pub fn look(&self) -> Look {
         let inner = &self.inner;
-        let looked = self.renew();
+        let mut sources = inner.sources.lock();
+        let looked = self.renew(&mut sources);
+        let stored = sources.store();
         let problem = match &looked {
             Look::Refused(error) | Look::TrustRenewed { error, .. } => {
                 inner.refused.fetch_add(1, Ordering::Relaxed);
                 Some(error.to_string())
             }
-            Look::Renewed { .. } | Look::Same => None,
+            Look::Renewed { .. } | Look::Same => stored.err().map(|error| error.to_string()),
         };
+
         let mut known = inner.problem.lock();
         let since = known.as_ref().map_or_else(|| unix_seconds(SystemTime::now()), |(_, since)| *since);
         *known = problem.map(|problem| (problem, since));
         looked
     }
 
-    fn renew(&self) -> Look {
-        let (inner, before) = (&self.inner, self.current());
-        let contents = match inner.files.read() {
-            Ok(contents) if contents == before.contents => return Look::Same,
-            Ok(contents) => contents,
-            Err(error) => return self.renew_trust(&before, error),
+    fn renew(&self, sources: &mut Sources) -> Look {
+        let Inner { files, identity, .. } = &*self.inner;
+        let read = match files.read() {
+            Ok(read) if read == sources.read => return Look::Same,
+            Ok(read) => read,
+            Err(error) => return self.renew_trust(sources, error),
         };
-        let built = owner(&inner.files, &contents).and_then(|found| {
-            if found != inner.identity {
-                let (path, expected) = (inner.files.cert.clone(), inner.identity.clone());
-                return Err(TlsError::WrongOwner { path, found, expected });
+
+        // A kept certificate must not hide files with which the next start would be another owner.
+        let built = owner_in(files, &read.cert).and_then(|found| {
+            if found != *identity {
+                return Err(TlsError::WrongOwner {
+                    path: files.cert.clone(),
+                    found,
+                    expected: identity.clone(),
+                });
             }
-            Current::build(&inner.files, &inner.identity, contents, Some(&before))
+            Current::newest(files, identity, &read, &sources.kept, Some(&self.current()))
         });
         match built {
-            Ok(current) => Look::Renewed { closed: self.install(current) },
-            Err(error) => self.renew_trust(&before, error),
+            Ok(current) => {
+                sources.read = read;
+                Look::Renewed { closed: self.install(sources, current) }
+            }
+            Err(error) => self.renew_trust(sources, error),
         }
     }
 
     /// Tries a new CA file with the current certificate and key, because the new files cannot be used together. So
     /// revocations are not delayed.
-    fn renew_trust(&self, before: &Current, error: TlsError) -> Look {
-        let inner = &self.inner;
-        let Ok(ca) = inner.files.read_ca() else { return Look::Refused(error) };
-        if ca == before.contents.ca {
+    fn renew_trust(&self, sources: &mut Sources, error: TlsError) -> Look {
+        let (Inner { files, identity, .. }, before) = (&*self.inner, self.current());
+        let Some(ca) = files.read_ca().ok().filter(|ca| *ca != before.contents.ca) else {
             return Look::Refused(error);
+        };
+        let contents = Contents { ca: ca.clone(), ..before.contents.clone() };
+        let Ok(current) = Current::build(files, identity, contents, &sources.kept.lists, Some(&before))
+        else {
+            return Look::Refused(error);
+        };
+        sources.read.ca = ca;
+        Look::TrustRenewed { closed: self.install(sources, current), error }
+    }
+
+    /// Puts in force each of these revocation lists that a trusted CA has signed. This can write a file. If that
+    /// fails, the lists are in force all the same, and the next [`Self::look`] tries again.
+    pub fn learn(&self, lists: &[Vec<u8>]) -> Result<(), TlsError> {
+        let mut sources = self.inner.sources.lock();
+        let before = self.current();
+        let mut all: Vec<Vec<u8>> = lists.iter().filter(|list| before.trust.lacks(list)).cloned().collect();
+        if !all.is_empty() {
+            all.extend(sources.kept.lists.iter().cloned());
+            let current = Current::unchecked(&self.inner.files, before.contents.clone(), &all)?;
+            let is_own_revoked = current.trust.revokes(&sources.kept.certificate);
+            let mut closed = self.install(&mut sources, current);
+
+            // As at a start, the files replace a renewed certificate that is revoked.
+            if is_own_revoked
+                && let Ok(of_files) =
+                    Current::newest(&self.inner.files, self.identity(), &sources.read, &sources.kept, None)
+            {
+                closed += self.install(&mut sources, of_files);
+            }
+            tracing::info!(owner = %self.identity(), closed, revoked = self.status().revoked, "revocations learned");
         }
-        let contents = Contents { ca, cert: before.contents.cert.clone(), key: before.contents.key.clone() };
-        match Current::build(&inner.files, &inner.identity, contents, Some(before)) {
-            Ok(current) => Look::TrustRenewed { closed: self.install(current), error },
-            Err(_) => Look::Refused(error),
+        sources.store()
+    }
+
+    /// Signs a request with the key of our certificate.
+    pub fn vouch(&self, csr: &Csr) -> Result<v1::CertificateRequest, RenewalError> {
+        let current = self.current();
+        Ok(csr.vouch(&current.chain, private_key(&self.inner.files, &current.contents.key)?)?)
+    }
+
+    /// A request for our next certificate. Its key is on the disk before the request leaves.
+    pub(crate) fn request_renewal(&self) -> Result<v1::CertificateRequest, RenewalError> {
+        let mut sources = self.inner.sources.lock();
+        if sources.kept.next_key.is_empty() {
+            sources.kept.next_key.push_str(&new_key()?);
         }
+        sources.store()?;
+
+        let csr = Csr::new(&sources.kept.next_key, self.identity())?;
+        *self.inner.awaited_key.lock() = Some(csr.key_digest());
+        self.vouch(&csr)
+    }
+
+    pub(crate) fn awaited_key(&self) -> Option<[u8; 32]> {
+        *self.inner.awaited_key.lock()
+    }
+
+    /// Uses a certificate for the awaited key, if it passes every check and is on the disk. After an error, the present
+    /// certificate stays, and so does the awaited key: a guard node that lies must not spoil the real certificate.
+    pub(crate) fn use_renewed(&self, certificate: &str) -> Result<(), TlsError> {
+        let Inner { files, identity, .. } = &*self.inner;
+        let mut sources = self.inner.sources.lock();
+        let mut kept = sources.kept.clone();
+        if kept.next_key.is_empty() || kept.certificate == certificate {
+            // Another guard node was faster.
+            return Ok(());
+        }
+        std::mem::swap(&mut kept.key, &mut kept.next_key);
+        zeroize::Zeroize::zeroize(&mut kept.next_key);
+        certificate.clone_into(&mut kept.certificate);
+        kept.replaced_serial = first_facts(files, &sources.read.cert)?.serial;
+
+        // An error must not name the file of the certificate that works.
+        let files = &TlsFiles { cert: KEPT_FILE.into(), ..files.clone() };
+        let ca = self.current().contents.ca.clone();
+        let contents = Contents { ca, cert: certificate.into(), key: Zeroizing::new(kept.key.clone()) };
+        let built = Current::build(files, identity, contents, &kept.lists, None);
+        if built.is_err() && self.trust().revokes(certificate) {
+            // The serial number follows from the key, so only a new key can get a valid certificate.
+            zeroize::Zeroize::zeroize(&mut sources.kept.next_key);
+            *self.inner.awaited_key.lock() = None;
+        }
+        let current = built?;
+        let before = std::mem::replace(&mut sources.kept, kept);
+        if let Err(error) = sources.store() {
+            sources.kept = before;
+            return Err(error);
+        }
+
+        *self.inner.awaited_key.lock() = None;
+        tracing::info!(owner = %identity, serial = current.own.serial, "certificate renewed");
+        self.install(&mut sources, current);
+        Ok(())
     }
 
     /// Uses a new set, and closes the connections that it refuses. Returns their number.
-    fn install(&self, current: Current) -> usize {
+    fn install(&self, sources: &mut Sources, current: Current) -> usize {
         let (inner, current) = (&self.inner, Arc::new(current));
+        sources.keep_lists(&current.trust);
         *inner.current.lock() = Arc::clone(&current);
-        inner.lists.send_replace(current.lists.clone());
+        inner.lists.send_replace(current.trust.by_authority());
         // Close only after the new set is in place: from then on, each handshake checks its own connection.
         let closed = inner.open.close_where(|open| current.refuses(open));
         inner.renewals.fetch_add(1, Ordering::Relaxed);
@@ -270,183 +384,32 @@ impl TlsMaterial {
 
     /// Registers a connection, so that renewals check it. There may have been a renewal since its handshake, so this
     /// checks it too.
-    fn register(&self, at_handshake: &Current, open: &Arc<Open>) -> io::Result<()> {
+    fn register(&self, at_handshake: &Arc<Current>, open: &Arc<Open>) -> io::Result<()> {
         self.inner.open.add(open);
         let now = self.current();
-        if now.generation != at_handshake.generation && now.refuses(open) {
+        if !Arc::ptr_eq(&now, at_handshake) && now.refuses(open) {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "revoked during the handshake"));
         }
         Ok(())
     }
 }
 
-fn owner(files: &TlsFiles, contents: &Contents) -> Result<Identity, TlsError> {
-    let first = CertificateDer::from_pem_slice(&contents.cert)
-        .map_err(|error| malformed(files, damage::of_pem(&error)))?;
-    owner_of(&first).map_err(|error| TlsError::of_owner(&files.cert, error))
-}
-
-fn malformed(files: &TlsFiles, reason: String) -> TlsError {
-    TlsError::Malformed { what: "certificate", path: files.cert.clone(), reason }
-}
-
-fn unusable_trust(files: &TlsFiles, error: &VerifierBuilderError) -> TlsError {
-    let (what, reason) = match error {
-        VerifierBuilderError::InvalidCrl(_) => ("revocation list", "its format is not supported"),
-        _ => ("CA file", "it has no complete certificate"),
-    };
-    TlsError::Malformed { what, path: files.ca.clone(), reason: reason.to_owned() }
-}
-
-impl Current {
-    /// Checks everything before it is used.
-    fn build(
-        files: &TlsFiles,
-        owner: &Identity,
-        contents: Contents,
-        before: Option<&Self>,
-    ) -> Result<Self, TlsError> {
-        let trust = Trust::parse(&files.ca, &contents.ca)?;
-        let none_known = BTreeMap::new();
-        let known = before.map_or(&none_known, |before| &before.numbers);
-        trust.check_lists(&files.ca, known)?;
-        let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&contents.cert)
-            .collect::<Result<_, _>>()
-            .map_err(|error| malformed(files, damage::of_pem(&error)))?;
-        // The library's error may contain text from the file, so it is dropped.
-        let key = PrivateKeyDer::from_pem_slice(contents.key.as_bytes()).map_err(|_| TlsError::NotPem {
-            what: "private key",
-            path: files.key.clone(),
-            expected: "PRIVATE KEY",
-        })?;
-        let (clients, servers) = verifiers(&trust).map_err(|error| unusable_trust(files, &error))?;
-        let tls = |error: Error| TlsError::Unusable {
-            path: files.cert.clone(),
-            reason: damage::of_pair(&error).to_owned(),
-        };
-        let server = Arc::new(server_config(&clients, chain.clone(), key.clone_key()).map_err(tls)?);
-        let client = Arc::new(client_config(&servers, chain.clone(), key).map_err(tls)?);
-        if let Err(Failure { role, error }) = handshake::check(owner, &server, &client, &servers) {
-            let path = files.cert.clone();
-            let failure =
-                TlsError::DoesNotConnect { path, role, reason: handshake::describe(&error).to_owned() };
-            // The current certificate stays in use even if it has expired or the new list revokes it. The new list
-            // still applies.
-            let is_in_use = before
-                .is_some_and(|old| old.contents.cert == contents.cert && old.contents.key == contents.key);
-            if !is_in_use || !(is_about_time(&error) || is_revoked(&error)) {
-                return Err(failure);
-            }
-            tracing::error!("own certificate: {failure}");
-        }
-        let leaf = chain.first().ok_or_else(|| malformed(files, "it is empty".to_owned()))?;
-        let facts = facts_of(leaf).map_err(|error| TlsError::of_owner(&files.cert, error))?;
-        let ends = facts.until_unix_seconds;
-        let expiries = [Expiry { of: Of::Own, at_unix_seconds: ends }, trust.expiry];
-        let (mut numbers, revoked) = (trust.numbers, trust.revoked);
-        // This includes CAs that are not trusted now. If such a CA returns, its revocations still apply.
-        for (issuer, number) in known {
-            numbers.entry(issuer.clone()).or_insert_with(|| number.clone());
-        }
-        let mut server_http1 = ServerConfig::clone(&server);
-        server_http1.alpn_protocols = vec![ALPN_HTTP1.to_vec()];
-        let server_http1 = Arc::new(server_http1);
-        let generation = before.map_or(0, |before| before.generation + 1);
-        Ok(Self {
-            contents,
-            server,
-            server_http1,
-            client,
-            clients,
-            servers,
-            numbers,
-            revoked,
-            lists: trust.by_authority,
-            expiries,
-            lifetime_seconds: ends.saturating_sub(facts.from_unix_seconds),
-            generation,
-        })
+impl Sources {
+    /// Keeps the lists in force, and those that these CAs cannot judge.
+    fn keep_lists(&mut self, trust: &Trust) {
+        let lists = &mut self.kept.lists;
+        lists.retain(|list| trust.verify_list(list).is_none());
+        lists.extend(trust.lists().iter().map(|list| list.der.clone()));
     }
 
-    /// Whether an open connection would be refused now. Certificates that expired meanwhile are still accepted: a
-    /// signer must not lose its session for that reason.
-    fn refuses(&self, open: &Open) -> bool {
-        let Some((leaf, intermediates)) = open.chain.split_first() else { return true };
-        let Ok(facts) = facts_of(leaf) else { return true };
-        // Check at a time when the certificate was valid. Otherwise, its expiry would hide its revocation.
-        let last = u64::try_from(facts.until_unix_seconds).map_or(Duration::ZERO, Duration::from_secs);
-        let now = UnixTime::since_unix_epoch(last.min(Duration::from_secs(UnixTime::now().as_secs())));
-        let verdict = match &open.name {
-            None => self.clients.verify_client_cert(leaf, intermediates, now).map(drop),
-            Some(name) => self.servers.verify_server_cert(leaf, intermediates, name, &[], now).map(drop),
-        };
-        verdict.is_err_and(|error| !is_about_time(&error))
+    /// Compares with the file itself, because it can get lost or damaged while the process runs.
+    fn store(&self) -> Result<(), TlsError> {
+        let Some(file) = &self.file else { return Ok(()) };
+        if self.kept == Kept::default() || file.read().is_ok_and(|stored| stored == self.kept) {
+            return Ok(());
+        }
+        file.write(&self.kept).map_err(TlsError::NotKept)
     }
-}
-
-fn verifiers(
-    trust: &Trust,
-) -> Result<(Arc<dyn ClientCertVerifier>, Arc<WebPkiServerVerifier>), VerifierBuilderError> {
-    let provider = crypto_provider();
-    // A list only covers certificates of its own CA. For the other CAs, revocation is unknown.
-    let clients =
-        WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.roots), Arc::clone(&provider))
-            .with_crls(trust.lists.iter().cloned())
-            .only_check_end_entity_revocation()
-            .allow_unknown_revocation_status()
-            .build()?;
-    let servers = WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.roots), provider)
-        .with_crls(trust.lists.iter().cloned())
-        .only_check_end_entity_revocation()
-        .allow_unknown_revocation_status()
-        .build()?;
-    Ok((clients, servers))
-}
-
-fn server_config(
-    clients: &Arc<dyn ClientCertVerifier>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<ServerConfig, Error> {
-    let mut config = ServerConfig::builder_with_provider(crypto_provider())
-        .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(Arc::clone(clients))
-        .with_single_cert(chain, key)?;
-    config.alpn_protocols = vec![ALPN_H2.to_vec()];
-    // A resumed session shows no certificate, so a client that was revoked meanwhile could connect.
-    config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    Ok(config)
-}
-
-fn client_config(
-    servers: &Arc<WebPkiServerVerifier>,
-    chain: Vec<CertificateDer<'static>>,
-    key: PrivateKeyDer<'static>,
-) -> Result<ClientConfig, Error> {
-    // A rustls server chooses P-384 whenever it is offered. That is slow with ring, and all signers connect at once
-    // to a guard node that has started. Servers still accept it from other clients.
-    let mut provider = Arc::unwrap_or_clone(crypto_provider());
-    provider.kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
-
-    let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
-        .with_protocol_versions(&[&TLS13])?
-        .with_webpki_verifier(Arc::clone(servers))
-        .with_client_auth_cert(chain, key)?;
-    config.alpn_protocols = vec![ALPN_H2.to_vec()];
-    config.resumption = Resumption::disabled();
-    Ok(config)
-}
-
-fn is_revoked(error: &Error) -> bool {
-    *error == Error::InvalidCertificate(CertificateError::Revoked)
-}
-
-/// Whether the certificate has expired or is not valid yet.
-fn is_about_time(error: &Error) -> bool {
-    use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
-    let Error::InvalidCertificate(error) = error else { return false };
-    matches!(error, Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. })
 }
 
 /// The cryptography of TLS connections.
@@ -466,8 +429,9 @@ mod tests {
 
         /// Skips the checks, as if the files had been valid when they were read.
         pub(crate) fn use_unchecked_for_test(&self) {
-            let mut current = self.inner.current.lock();
-            Arc::get_mut(&mut current).unwrap().contents = self.inner.files.read().unwrap();
+            let read = self.inner.files.read().unwrap();
+            self.inner.sources.lock().read = read.clone();
+            Arc::get_mut(&mut self.inner.current.lock()).unwrap().contents = read;
         }
     }
 }

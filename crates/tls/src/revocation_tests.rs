@@ -90,7 +90,7 @@ fn each_ca_is_reported_with_its_own_newest_list() {
     let stolen = first.issue("beta.signer.interlock", 8, YEAR);
     place(&files, &first.issuer.pem(), &first.issue("alpha.signer.interlock", 7, YEAR));
     let material = files.load().unwrap();
-    let (mut lists, before) = (material.revocation_lists(), files.revocation_lists().unwrap());
+    let (mut lists, before) = (material.revocation_lists(), files.trust(&[]).unwrap().by_authority());
     assert!(*lists.borrow() == before && before[0].number == 0 && before[0].serials.is_empty());
 
     let authorities = [&first, &namesake, &other].map(|authority| authority.issuer.pem()).concat();

@@ -231,8 +231,11 @@ fn what_is_revoked_stays_revoked() {
             other => panic!("{other:?}"),
         }
     };
-    assert!(matches!(refuse(bundle(authority.list(1, &[]))), TlsError::ListWentBack { .. }));
-    assert!(matches!(refuse(authority.issuer.pem()), TlsError::ListWentBack { .. }));
+    for older in [bundle(authority.list(1, &[])), authority.issuer.pem()] {
+        std::fs::write(&files.ca, older).unwrap();
+        assert!(matches!(material.look(), Look::Renewed { .. }));
+        assert_eq!(material.status().revoked, 1);
+    }
     assert!(matches!(refuse(bundle(Authority::new().list(3, &[]))), TlsError::ForeignList { .. }));
     let damaged = "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n".to_owned();
     assert!(matches!(refuse(bundle(damaged)), TlsError::Malformed { what: "revocation list", .. }));
@@ -245,18 +248,18 @@ fn what_is_revoked_stays_revoked() {
     assert_eq!((entries.len(), number), (2, 3));
 }
 
-/// Bug: of two lists from one CA, the first one was in force, and the newer one was only counted.
+/// Bug: of two lists from one CA, the first one was in force, and the other one was only counted.
 #[test]
-fn the_newest_list_of_an_authority_is_the_one_in_force() {
+fn each_list_of_an_authority_is_in_force() {
     let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
     let files = files(directory.path(), "alpha");
     let issued = authority.issue("alpha.signer.interlock", 7, YEAR);
     let other = authority.issue("beta.signer.interlock", 8, YEAR);
     let lists = authority.list(3, &[]) + &authority.list(4, &[&other]) + &authority.list(2, &[&issued]);
     place(&files, &(authority.issuer.pem() + &lists), &issued);
-    assert_eq!(files.load().unwrap().status().revoked, 1);
-    let trust = crate::trust::Trust::parse(&files.ca, &std::fs::read(&files.ca).unwrap()).unwrap();
-    assert_eq!(trust.lists.len(), 1, "whoever verifies takes the first");
+    let trust = files.trust(&[]).unwrap();
+    assert!(trust.revokes(&issued.certificate.pem()) && trust.revokes(&other.certificate.pem()));
+    assert!(matches!(files.load(), Err(TlsError::DoesNotConnect { .. })));
 }
 
 /// Bug: a CA that was removed from the file and added again had lost its revocations.
@@ -272,11 +275,12 @@ fn an_authority_that_comes_back_brings_no_older_list() {
     std::fs::write(&files.ca, authority.issuer.pem()).unwrap();
     assert!(matches!(material.look(), Look::Renewed { .. }));
     std::fs::write(&files.ca, both(second.list(1, &[]))).unwrap();
-    assert!(matches!(material.look(), Look::Refused(TlsError::ListWentBack { .. })));
+    assert!(matches!(material.look(), Look::Renewed { .. }));
+    assert!(material.trust().revokes(&theirs.certificate.pem()));
 }
 
 /// Connects both ends over a pipe. The arguments are the server's material, then the client's.
-async fn connect(server: &TlsMaterial, client: &TlsMaterial) -> Result<(), String> {
+pub(crate) async fn connect(server: &TlsMaterial, client: &TlsMaterial) -> Result<(), String> {
     let (near, far) = tokio::io::duplex(64 * 1024);
     let name = server.identity().dns_name().try_into().unwrap();
     let (accepted, connected) = tokio::join!(server.accept(far, Speaks::Http2), client.connect(name, near));
@@ -395,10 +399,10 @@ async fn while_our_own_files_are_unusable_the_old_certificate_serves_and_no_revo
         assert_eq!((status.renewals, status.refused, status.closed), (1, 1, 1));
         for older in [ca.clone() + &authority.list(1, &[]), ca.clone(), String::new()] {
             std::fs::write(&own.ca, older).unwrap();
-            assert!(matches!(server.look(), Look::Refused(_)));
+            assert!(matches!(server.look(), Look::Refused(_) | Look::TrustRenewed { .. }));
+            connect(&server, alpha).await.unwrap();
+            connect(&server, beta).await.unwrap_err();
         }
-        connect(&server, alpha).await.unwrap();
-        connect(&server, beta).await.unwrap_err();
     }
 }
 

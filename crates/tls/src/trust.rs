@@ -1,16 +1,20 @@
-//! The trusted CAs and their revocation lists.
+//! The trusted CAs, and all that they have revoked.
+//!
+//! Invariant: a certificate is revoked if any list of its CA has it. So neither an older list, nor the list of a second
+//! administrator, takes a revocation back.
 
 use crate::damage::{self, RESTORE};
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of};
 use crate::owner::facts_of;
+use crate::verifier::{Revoked, Verifier};
 use sha2::{Digest as _, Sha256};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use tokio_rustls::rustls::{CertificateError, RootCertStore};
 use x509_parser::prelude::{CertificateRevocationList, FromDer as _, X509Certificate};
 
 /// One entry of a revocation list.
@@ -28,123 +32,163 @@ pub struct AuthorityList {
     /// SHA-256 of the CA's name and public key, in hex. These two decide which certificates it makes valid, so a
     /// renewed certificate of the CA has the same value.
     pub authority: String,
-    /// The number of the list, or `u64::MAX` if it is higher.
+    /// The highest number of its lists, or `u64::MAX` if that is higher.
     pub number: u64,
     /// Lower-case hex.
     pub serials: BTreeSet<String>,
 }
 
-/// The trusted CAs from one file.
-pub(crate) struct Trust {
-    pub(crate) roots: Arc<RootCertStore>,
-    pub(crate) lists: Vec<CertificateRevocationListDer<'static>>,
-    /// The number of each CA's list, by the CA's name in DER. Numbers are big-endian without leading zeros.
-    pub(crate) numbers: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Names of the CAs, in DER.
-    authorities: Vec<Vec<u8>>,
-    pub(crate) revoked: usize,
-    /// One entry for each CA.
-    pub(crate) by_authority: Vec<AuthorityList>,
+/// A revocation list that a trusted CA has signed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SignedList {
+    pub id: u64,
+    pub der: Vec<u8>,
+    pub content: AuthorityList,
+    /// The name of its CA, in DER.
+    issuer: Vec<u8>,
+}
+
+/// The trusted CAs from one file, with the lists of that file and those that came in other ways.
+#[derive(Debug)]
+pub struct Trust {
+    /// The certificates of the CAs, in DER.
+    authorities: Vec<CertificateDer<'static>>,
+    /// No list includes another one.
+    lists: Vec<SignedList>,
+    pub(crate) verifier: Arc<Verifier>,
     pub(crate) expiry: Expiry,
 }
 
-/// The newest list of a CA. Older lists in the same file are ignored.
-struct InForce {
-    number: Vec<u8>,
-    revoked: usize,
-    content: AuthorityList,
-    list: CertificateRevocationListDer<'static>,
+/// The ID of a revocation list in DER.
+pub fn list_id(der: &[u8]) -> u64 {
+    let digest: [u8; 32] = Sha256::digest(der).into();
+    u64::from_be_bytes(std::array::from_fn(|at| digest[at]))
 }
 
 impl Trust {
-    /// Parses the text of a file. Every list in it must be signed by a CA in it.
-    pub(crate) fn parse(path: &Path, pem: &[u8]) -> Result<Self, TlsError> {
+    /// Parses the text of a file. Every list in it must be signed by a CA in it. Of the `learned` lists, only those of
+    /// these CAs count.
+    pub fn parse(path: &Path, pem: &[u8], learned: &[Vec<u8>]) -> Result<Self, TlsError> {
         let malformed = |what, reason: String| TlsError::Malformed { what, path: path.to_owned(), reason };
-        let authority = || malformed("CA certificate", damage::CERTIFICATE.to_owned());
-        let list = |reason: String| malformed("revocation list", reason);
-        let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
+        let damaged = || malformed("CA certificate", damage::CERTIFICATE.to_owned());
+        let (mut roots, mut authorities) = (RootCertStore::empty(), Vec::new());
         let mut first_expiry = i64::MAX;
         for certificate in CertificateDer::pem_slice_iter(pem) {
             // The damaged block may also be a revocation list.
             let certificate = certificate.map_err(|error| malformed("CA file", damage::of_pem(&error)))?;
-            let facts = facts_of(&certificate).map_err(|_| authority())?;
-            first_expiry = first_expiry.min(facts.until_unix_seconds);
-            roots.add(certificate.clone()).map_err(|_| authority())?;
-            certificates.push(certificate);
+            first_expiry =
+                first_expiry.min(facts_of(&certificate).map_err(|_| damaged())?.until_unix_seconds);
+            roots.add(certificate.clone()).map_err(|_| damaged())?;
+            authorities.push(certificate);
         }
-        let parsed: Vec<X509Certificate<'_>> = certificates
-            .iter()
-            .map(|der| X509Certificate::from_der(der).map(|(_, parsed)| parsed))
-            .collect::<Result<_, _>>()
-            .map_err(|_| authority())?;
-        let mut newest: BTreeMap<Vec<u8>, InForce> = BTreeMap::new();
-        for der in lists_in(pem).map_err(list)? {
-            let parsed_list = parse_list(&der).map_err(list)?;
-            let issuer = parsed_list.issuer().as_raw();
-            let signer = parsed.iter().find(|authority| {
-                authority.subject().as_raw() == issuer
-                    && parsed_list.verify_signature(authority.public_key()).is_ok()
-            });
-            let Some(signer) = signer else { return Err(TlsError::ForeignList { path: path.to_owned() }) };
-            let content = AuthorityList::of(signer, Some(&parsed_list));
-            let revoked = parsed_list.iter_revoked_certificates().count();
-            let number = parsed_list.crl_number().map_or_else(Vec::new, |number| number.to_bytes_be());
-            // Keep only one list per CA, because the verifier uses the first one that it finds.
-            if newest.get(issuer).is_none_or(|known| is_newer(&number, &known.number)) {
-                newest.insert(issuer.to_vec(), InForce { number, revoked, content, list: der.clone() });
-            }
+
+        let mut lists = Vec::new();
+        for der in lists_in(pem).map_err(|reason| malformed("revocation list", reason))? {
+            parse_list(&der).map_err(|reason| malformed("revocation list", reason))?;
+            let list = SignedList::verify(&der, &authorities);
+            add(&mut lists, list.ok_or_else(|| TlsError::ForeignList { path: path.to_owned() })?);
         }
-        let revoked = newest.values().map(|list| list.revoked).sum();
-        let lists = newest.values().map(|list| list.list.clone()).collect();
-        let in_force = |authority| {
-            let empty = AuthorityList::of(authority, None);
-            let mut contents = newest.values().map(|list| &list.content);
-            contents.find(|content| content.authority == empty.authority).cloned().unwrap_or(empty)
-        };
-        let by_authority = parsed.iter().map(in_force).collect();
-        let numbers = newest.into_iter().map(|(issuer, list)| (issuer, list.number)).collect();
-        let authorities = parsed.iter().map(|authority| authority.subject().as_raw().to_vec()).collect();
+        for list in learned.iter().filter_map(|der| SignedList::verify(der, &authorities)) {
+            add(&mut lists, list);
+        }
+
+        let mut revoked = Revoked::new();
+        for list in &lists {
+            revoked.entry(list.issuer.clone()).or_default().extend(list.content.serials.iter().cloned());
+        }
+        let verifier = Verifier::new(roots, revoked)
+            .map_err(|_| malformed("CA file", "it has no complete certificate".to_owned()))?;
         let expiry = Expiry { of: Of::Authority, at_unix_seconds: first_expiry };
-        Ok(Self { roots: Arc::new(roots), lists, numbers, authorities, revoked, by_authority, expiry })
+        Ok(Self { authorities, lists, verifier: Arc::new(verifier), expiry })
     }
 
-    /// Refuses a file whose revocation lists are older than the known ones, because it would trust revoked certificates
-    /// again. `known`: the number of the newest list of each CA.
-    pub(crate) fn check_lists(
-        &self,
-        path: &Path,
-        known: &BTreeMap<Vec<u8>, Vec<u8>>,
-    ) -> Result<(), TlsError> {
-        for (issuer, known) in known {
-            // A CA that is not trusted needs no list.
-            if !self.authorities.contains(issuer) {
-                continue;
-            }
-            let found = self.numbers.get(issuer);
-            if found.is_none_or(|found| is_newer(known, found)) {
-                return Err(TlsError::ListWentBack {
-                    path: path.to_owned(),
-                    known: hex::encode(known),
-                    found: found.map_or_else(|| "none".to_owned(), hex::encode),
-                });
-            }
+    pub fn lists(&self) -> &[SignedList] {
+        &self.lists
+    }
+
+    /// The lists in DER, without those that have one of these IDs.
+    pub fn lists_beyond(&self, known: &[u64]) -> Vec<Vec<u8>> {
+        self.lists.iter().filter(|list| !known.contains(&list.id)).map(|list| list.der.clone()).collect()
+    }
+
+    /// `None`: no trusted CA has signed these bytes.
+    pub fn verify_list(&self, der: &[u8]) -> Option<SignedList> {
+        SignedList::verify(der, &self.authorities)
+    }
+
+    /// Whether this is a list of a trusted CA that would change the lists in force.
+    pub(crate) fn lacks(&self, der: &[u8]) -> bool {
+        let id = list_id(der);
+        if self.lists.iter().any(|known| known.id == id) {
+            return false;
         }
-        Ok(())
+        self.verify_list(der).is_some_and(|list| !self.lists.iter().any(|known| known.replaces(&list)))
+    }
+
+    /// Whether the first certificate of a PEM text is revoked.
+    pub fn revokes(&self, certificate: &str) -> bool {
+        let leaf = CertificateDer::from_pem_slice(certificate.as_bytes());
+        leaf.is_ok_and(|leaf| self.verifier.check_unrevoked(&leaf) == Err(CertificateError::Revoked))
+    }
+
+    /// One entry for each CA, with the entries of all its lists.
+    pub fn by_authority(&self) -> Vec<AuthorityList> {
+        let mut all = Vec::new();
+        for (_, certificate) in self.authorities.iter().flat_map(|der| X509Certificate::from_der(der)) {
+            let mut union =
+                AuthorityList { authority: authority_id(&certificate), number: 0, serials: BTreeSet::new() };
+            for list in self.lists.iter().filter(|list| list.content.authority == union.authority) {
+                union.number = union.number.max(list.content.number);
+                union.serials.extend(list.content.serials.iter().cloned());
+            }
+            all.push(union);
+        }
+        all
     }
 }
 
-impl AuthorityList {
-    fn of(authority: &X509Certificate<'_>, list: Option<&CertificateRevocationList<'_>>) -> Self {
-        let key = &authority.public_key().subject_public_key.data;
-        let digest = Sha256::new().chain_update(authority.subject().as_raw()).chain_update(key).finalize();
-        let number = list.and_then(CertificateRevocationList::crl_number);
-        let entries = list.into_iter().flat_map(CertificateRevocationList::iter_revoked_certificates);
-        Self {
-            authority: hex::encode(digest),
-            number: number.map_or(0, |number| u64::try_from(number).unwrap_or(u64::MAX)),
-            serials: entries.map(|entry| hex::encode(entry.raw_serial())).collect(),
-        }
+/// Keeps only the lists that no other one replaces. The result does not depend on the order of the lists.
+fn add(lists: &mut Vec<SignedList>, new: SignedList) {
+    if !new.content.serials.is_empty() && !lists.iter().any(|known| known.replaces(&new)) {
+        lists.retain(|known| !new.replaces(known));
+        lists.push(new);
+        lists.sort_by_key(|list| list.id);
     }
+}
+
+impl SignedList {
+    fn verify(der: &[u8], authorities: &[CertificateDer<'_>]) -> Option<Self> {
+        let list = parse_list(der).ok()?;
+        let issuer = list.issuer().as_raw();
+        let mut authorities = authorities.iter().flat_map(|der| X509Certificate::from_der(der));
+        let (_, signer) = authorities.find(|(_, authority)| {
+            authority.subject().as_raw() == issuer && list.verify_signature(authority.public_key()).is_ok()
+        })?;
+
+        let content = AuthorityList {
+            authority: authority_id(&signer),
+            number: list.crl_number().map_or(0, |number| u64::try_from(number).unwrap_or(u64::MAX)),
+            serials: list.iter_revoked_certificates().map(|entry| hex::encode(entry.raw_serial())).collect(),
+        };
+        Some(Self { id: list_id(der), der: der.to_vec(), content, issuer: issuer.to_vec() })
+    }
+
+    /// Whether the other list is not needed beside this one. Of two with the same entries, the newer one stays.
+    pub fn replaces(&self, other: &Self) -> bool {
+        let rank = |list: &Self| (list.content.serials.len(), list.content.number, list.id);
+        self.content.authority == other.content.authority
+            && rank(self) >= rank(other)
+            && self.content.serials.is_superset(&other.content.serials)
+    }
+
+    pub fn pem(&self) -> String {
+        crate::request::to_pem("X509 CRL", &self.der)
+    }
+}
+
+fn authority_id(authority: &X509Certificate<'_>) -> String {
+    let key = &authority.public_key().subject_public_key.data;
+    hex::encode(Sha256::new().chain_update(authority.subject().as_raw()).chain_update(key).finalize())
 }
 
 /// The revocation lists in a PEM text.
@@ -167,14 +211,6 @@ fn parse_list(der: &[u8]) -> Result<CertificateRevocationList<'_>, String> {
     }
 }
 
-/// Whether `number` is larger than `than`.
-fn is_newer(number: &[u8], than: &[u8]) -> bool {
-    let significant =
-        |bytes: &[u8]| bytes.iter().position(|byte| *byte != 0).map_or(0, |at| bytes.len() - at);
-    let (left, right) = (significant(number), significant(than));
-    (left, &number[number.len() - left..]) > (right, &than[than.len() - right..])
-}
-
 /// The entries of all revocation lists in a PEM text, and the highest of their numbers.
 ///
 /// # Errors
@@ -194,18 +230,4 @@ pub fn revoked_in(pem: &[u8]) -> Result<(Vec<RevokedSerial>, u64), String> {
         newest = newest.max(number.ok_or(too_high)?);
     }
     Ok((entries, newest))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_of_lists_compare_as_numbers() {
-        assert!(is_newer(&[1], &[]));
-        assert!(is_newer(&[1, 0], &[255]));
-        assert!(is_newer(&[0, 2], &[1]));
-        assert!(!is_newer(&[0, 1], &[1]));
-        assert!(!is_newer(&[], &[0]));
-    }
 }

@@ -84,7 +84,7 @@ const ARROWS: [Arrow; 44] = [
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
     arrow(HTTP, &[DOCUMENT, HOST], &[TLS]),
     arrow(TELEMETRY, &[DOCUMENT, HOST, HTTP], &[TESTKIT]),
-    arrow(TLS, &[DOCUMENT, HOST, PROTO], &[TESTKIT]),
+    arrow(TLS, &[DISK, DOCUMENT, HOST, PROTO], &[TESTKIT]),
     arrow(
         NODE,
         &[CORE, DISK, HEALTH, HOST, PLANNER, PROTO, STORE, TELEMETRY, TLS],

@@ -104,6 +104,7 @@ impl IdentitySetting {
             freezes_by_default: false,
             explained_height: None,
             freeze_note: None,
+            team_name: None,
             primary: None,
         }
     }

@@ -8,7 +8,8 @@ use crate::fleet::script::{Script, Task};
 use interlock_core::text::word;
 use std::path::Path;
 
-pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
+pub(crate) async fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
+    let issuing = pki::Issuing::begin(&args.dir, None).await;
     let renewals = pki::renew_all(args)?;
     let count = renewals.count();
     output::note(&format!(
@@ -17,7 +18,8 @@ pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
     if count > 0 {
         write_script(&args.dir, &renewals.valid)?;
     }
-    renewals.show(args.output)
+    renewals.show(args.output)?;
+    issuing.finish(&renewals.views).await
 }
 
 /// The script names all valid owners, because an earlier renewal may not have reached its machine yet.

@@ -14,7 +14,8 @@ use crate::base::error::{CliError, codes};
 use crate::base::output;
 use clap::Args;
 use interlock_client::{
-    Channels, GuardEndpoint, KeySelector, MemberFile, OperatorClient, OperatorError, TlsFiles,
+    Channels, GuardEndpoint, KeptFile, KeySelector, MemberFile, OperatorClient, OperatorError, TlsFiles,
+    TlsMaterial,
 };
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
@@ -65,11 +66,22 @@ pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
     // Operators copy secrets to this directory themselves.
     crate::base::git_ignore::protect(interlock_disk::directory_of(file.path()));
     let members = MemberFile::beside(file.path(), output::note);
-    Ok(OperatorClient::new(channels(&file, &config)?.following(None, Some(members)), PATIENCE))
+    let client = OperatorClient::new(channels(&file, &config)?.following(None, Some(members)), PATIENCE);
+
+    // No command waits for a guard node that is down. One that ends first leaves this to the next command.
+    let exchanging = client.clone();
+    tokio::spawn(async move { exchanging.exchange_revocations().await });
+    Ok(client)
+}
+
+/// The certificates of a client from [`connect`].
+pub(crate) fn tls_of(client: &OperatorClient) -> Result<&TlsMaterial, CliError> {
+    client.tls().ok_or_else(|| CliError::answer("the connection has no certificate"))
 }
 
 fn channels(file: &ConfigFile, config: &OperatorConfig) -> Result<Channels, CliError> {
-    let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
+    let tls =
+        config.tls.load_with(KeptFile::beside(file.path())).map_err(|error| file.wrong(error.to_string()))?;
     if let Some(own) = certificate_to_renew(&tls.status().expiries[0], Some(tls.lifetime_seconds())) {
         output::note(&format!("{}: {}", tls.identity(), own.warning));
     }
@@ -79,7 +91,12 @@ fn channels(file: &ConfigFile, config: &OperatorConfig) -> Result<Channels, CliE
 /// Makes all checks that a command makes before it connects. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     let (file, config) = operator_config(&OperatorArgs { config: Some(path.to_owned()) })?;
-    let identity = check_identity(path, &config.tls, &[Role::Operator, Role::Viewer, Role::Backup])?;
+    let identity = check_identity(
+        path,
+        &config.tls,
+        KeptFile::beside(path),
+        &[Role::Operator, Role::Viewer, Role::Backup],
+    )?;
     channels(&file, &config)?;
     Ok(format!("{identity}, {} guard node(s)", config.guard.len()))
 }

@@ -46,14 +46,14 @@ fn runtime(command: &Command) -> std::io::Result<Runtime> {
 
 async fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Setup(args) if args.one.restore => setup::restore::write_script(&args),
+        Command::Setup(args) if args.one.restore => setup::restore::write_script(&args).await,
         Command::Setup(args) => match &args.one.like {
             Some(like) => setup::replace::run(&args, like).await,
             None => setup::run(&args),
         },
         Command::Status(args) => status::run(&args).await,
-        Command::Pki(PkiCommand::Renew(args)) if args.all => certificates::renew_all(&args),
-        Command::Pki(command) => pki::run(&command),
+        Command::Pki(PkiCommand::Renew(args)) if args.all => certificates::renew_all(&args).await,
+        Command::Pki(command) => pki::run(&command).await,
         Command::Node(command) => node::run(&command).await,
         Command::Signer(command) => Ok(signer::run(&command).await?),
         Command::Web3signer(args) => Ok(web3signer::run(&args).await?),

@@ -88,7 +88,7 @@ fn certificates_answer_with_their_files_and_numbers() {
 
     let revoke = "pki revoke --dir pki --role signer --name alpha";
     let revoked = answer(&scratch, revoke);
-    assert_eq!(names(&revoked), ["already", "list", "revoked"]);
+    assert_eq!(names(&revoked), ["already", "in_force", "list", "revoked"]);
     assert_eq!((revoked["revoked"].as_array().unwrap().len(), &revoked["list"]), (2, &"pki/ca.pem".into()));
     let again = answer(&scratch, revoke);
     assert_eq!((&again["revoked"], &again["already"]), (&Value::Array(Vec::new()), &revoked["revoked"]));

@@ -63,12 +63,12 @@ fn each_restore_refuses_an_older_ca_file() {
         assert!(scratch.path(&data).join("revocations").exists(), "{command}");
     }
 
-    // A node starts with an older file too, but it says so, and its backups keep the revocation.
+    // A node starts with an older file too, but it keeps the revocation, and so do its backups.
     scratch.write("pki/ca.pem", &first);
     let _node = Running::start(scratch, "node start --config node.toml", "node.log");
     guard.wait_for_leader();
     let status = scratch.run("status --config operator.toml");
-    assert!(status.code == 1 && status.stdout.contains(&serial), "{status:?}");
+    assert!(status.stdout.contains("node 1 leads") && !status.stdout.contains(&serial), "{status:?}");
     assert_eq!(guard.json("backup save --out later")["revocations"], saved["revocations"]);
 }
 

@@ -103,7 +103,7 @@ fn the_old_certificate_loses_its_access_when_the_limit_changes() {
     let renewed = guard.scratch.run(&format!("pki renew {OWNER} --key osmo-1"));
     until("a refusal", || (guard.scratch.run("key show juno-1 --config old.toml").code != 0).then_some(()));
     done(&guard.scratch, "key show osmo-1 --config team.toml");
-    assert!(renewed.stderr.contains("until you copy pki/ca.pem to every node"), "{renewed:?}");
+    assert!(renewed.stderr.contains("until you copy pki/ca.pem to a guard node"), "{renewed:?}");
 }
 
 #[test]
@@ -120,4 +120,25 @@ fn a_wrong_limit_creates_no_certificate() {
         assert!(ended.code == 2 && ended.stderr.contains(cause), "{options}: {ended:?}");
         assert_eq!(scratch.names("pki"), [".gitignore", "ca.key", "ca.pem"]);
     }
+}
+
+#[test]
+fn a_key_passes_to_another_team_with_its_signers() {
+    let guard = two_teams();
+    guard.json("key team osmo-1 --as juno-osmo --reason sold");
+    guard.json("key team juno-1 --as green-1 --reason sold");
+    assert_eq!(guard.json("key show juno-1")["team_name"], "green-1");
+    guard.refused("key show juno-1 --config team.toml", 1, "IL-0044");
+    guard.refused("key team osmo-1 --as stars --reason test --config team.toml", 1, "IL-0044");
+    done(&guard.scratch, "key freeze osmo-1 --reason test --config team.toml");
+
+    let processes = done(&guard.scratch, "cluster processes --output json --config team.toml");
+    assert!(processes.contains("osmo-a") && !processes.contains("juno-a"), "{processes}");
+    for signer in ["juno-a", "juno-b"] {
+        done(&guard.scratch, &format!("pki request --role signer --name {signer} --output json"));
+    }
+    guard.refused("pki submit signer-juno-a.csr --config team.toml", 1, "IL-0044");
+    done(&guard.scratch, "pki submit signer-juno-b.csr --output json --config team.toml");
+    assert_eq!(guard.json("pki sign --dir pki")["signed"][0]["owner"], "juno-b.signer.interlock");
+    assert_eq!(guard.json("cluster restart --signer osmo-a --check")["restarted"], false);
 }

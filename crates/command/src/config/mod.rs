@@ -4,10 +4,11 @@
 
 pub mod guard_list;
 pub mod location;
+pub mod settings;
 
 use crate::error::classify::{may_be_temporary, read_code};
 use crate::error::codes::{self, Code};
-use interlock_client::TlsFiles;
+use interlock_client::{KeptFile, TlsFiles};
 use interlock_document as document;
 use interlock_proto::{Identity, Role};
 use interlock_tls::credentials;
@@ -134,9 +135,14 @@ impl ConfigFile {
 }
 
 /// Returns the owner of the certificate. It is an error if its role is not one of `roles`.
-pub fn check_identity(path: &Path, tls: &TlsFiles, roles: &[Role]) -> Result<Identity, ConfigError> {
+pub fn check_identity(
+    path: &Path,
+    tls: &TlsFiles,
+    kept: KeptFile,
+    roles: &[Role],
+) -> Result<Identity, ConfigError> {
     let wrong = |problem| ConfigError::Wrong { path: path.to_owned(), problem };
-    let material = tls.load().map_err(|error| wrong(error.to_string()))?;
+    let material = tls.load_with(kept).map_err(|error| wrong(error.to_string()))?;
     let identity = material.identity();
     if roles.contains(&identity.role) {
         return Ok(identity.clone());

@@ -33,8 +33,8 @@ pub fn tls_code(error: &TlsError) -> &'static Code {
         | TlsError::DoesNotConnect { .. }
         | TlsError::NotPem { .. }
         | TlsError::Malformed { .. }
-        | TlsError::ForeignList { .. }
-        | TlsError::ListWentBack { .. } => &codes::CERTIFICATES_UNUSABLE,
+        | TlsError::ForeignList { .. } => &codes::CERTIFICATES_UNUSABLE,
+        TlsError::NotKept(_) => &codes::WRITE_FAILED,
         TlsError::Read { source, .. } => read_code(source, &codes::CONFIG_WRONG),
         TlsError::Identity { .. } | TlsError::WrongOwner { .. } => &codes::CONFIG_WRONG,
     }

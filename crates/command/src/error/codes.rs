@@ -63,6 +63,7 @@ codes! {
     10 PKI_EXISTS Usage "nothing was overwritten; use `interlock pki renew` to renew, or another --dir or --name";
     11 PKI_UNUSABLE Usage "point --dir at the directory of the CA: `authority` in that of `interlock setup`, or the one of `interlock pki init`";
     12 WRITE_FAILED Failed "check free space and permissions of the directory, then retry";
+    13 CERTIFICATES_PENDING Unavailable "fix the cause above, then run the same command again";
     20 NODE_NOT_FORMATTED Usage "format a new node once with `interlock node format`; if this node lost its disk, replace it";
     21 NODE_ALREADY_FORMATTED Usage "start the node with `interlock node start`";
     22 NODE_FOREIGN_DATA Usage "point data_dir at the directory of this node; nothing was changed";
@@ -133,6 +134,8 @@ codes! {
     180 UNCONFIRMED Unavailable "nothing was changed; start guard nodes until more than half of the voters run";
     181 OTHER_LEADER Unavailable "check the node that should lead with `interlock cluster status`, then retry";
     182 SPLIT_CLUSTER Unavailable "stop the nodes of the wrong cluster, then follow the page of this error";
+    183 STOP_REFUSED Refused "nothing was stopped; fix the cause above, and try again";
+    184 NOT_BACK Unavailable "check this process with `interlock status` before you stop another one";
     190 WEBHOOK_TEST Unavailable "correct [webhook] or the receiver, then test again on each guard node";
     210 KEY_STORE_UNAVAILABLE Failed "check that the key store runs and can be reached; systemd restarts the signer until it signs";
     211 KEY_STORE_REFUSED Usage "correct [key.store] or the key store, then start the signer again";

@@ -54,7 +54,7 @@ pub fn tls(error: &TlsError) -> bool {
         | TlsError::Unusable { .. }
         | TlsError::DoesNotConnect { .. }
         | TlsError::ForeignList { .. }
-        | TlsError::ListWentBack { .. } => true,
+        | TlsError::NotKept(_) => true,
         // Another user may have read the key, or the certificate has another owner.
         TlsError::Permissions { .. } | TlsError::Identity { .. } | TlsError::WrongOwner { .. } => false,
     }

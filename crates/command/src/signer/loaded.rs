@@ -2,7 +2,7 @@
 
 use super::chain_dir::{self, OF_SETUP};
 use super::file_watch::FileWatch;
-use crate::config::{ConfigError, ConfigFile};
+use crate::config::{ConfigError, ConfigFile, settings};
 use crate::error::start::at_start;
 use crate::error::{CommandError, Failure as _};
 use interlock_core::KeyName;
@@ -68,6 +68,7 @@ impl Loaded {
         let (signer, failures) = Signer::start_whole_keys(&config, tap).await?;
         failures.into_iter().for_each(|(key, error)| loaded.add_failure(key, error.into()));
         loaded.finish(&signer, Some(&config));
+        loaded.report_settings(&signer);
         Ok((loaded, signer))
     }
 
@@ -81,6 +82,8 @@ impl Loaded {
                 Some(()) = hangups.recv() => self.reload(signer).await,
                 () = self.watch.changed() => self.check_restart(signer),
                 () = tokio::time::sleep(RETRY_AFTER), if has_retries => self.retry(signer).await,
+                // The watch does not see the repair of a watermark.
+                () = tokio::time::sleep(RETRY_AFTER), if !self.unloaded.is_empty() => self.check_restart(signer),
             }
         }
     }
@@ -101,8 +104,11 @@ impl Loaded {
         }
         self.finish(signer, config.as_ref());
         if self.problems.is_empty() {
+            self.report_settings(signer);
             let keys = signer.key_count();
             tracing::info!(keys, new = keys.saturating_sub(before), "keys reloaded");
+        } else {
+            self.check_restart(signer);
         }
     }
 
@@ -230,7 +236,12 @@ impl Loaded {
         self.report(signer);
     }
 
+    fn report_settings(&self, signer: &Signer) {
+        settings::report_running(signer.check_in(), self.files.iter().map(|(path, _)| path.as_path()));
+    }
+
     fn report(&self, signer: &Signer) {
+        signer.check_in().change(|report| report.key_error = self.unloaded.first().cloned());
         signer.report_load_error(match &self.problems[..] {
             [] => self.unloaded.first().map(|first| format!("files changed: {first}")),
             [only] => Some(format!("{}: {}", self.title, only.text)),

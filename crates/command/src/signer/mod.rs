@@ -9,7 +9,7 @@ mod permissions;
 mod refused;
 
 use crate::config::location::ConfigKind;
-use crate::config::{ConfigFile, check_identity, guard_list, require_tls};
+use crate::config::{ConfigFile, check_identity, guard_list, require_tls, settings};
 use crate::error::CommandError;
 use crate::error::start::at_start;
 use crate::logging::{self, LogFormat};
@@ -18,7 +18,7 @@ use crate::position::PositionView;
 use crate::service::{as_service_user, notify_ready};
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
-use interlock_client::Channels;
+use interlock_client::{Channels, CheckIn, KeptFile};
 use interlock_core::Position;
 use interlock_proto::Role;
 use interlock_signer::{Enrolled, EthereumSigner, Repinned, SignerConfig};
@@ -143,8 +143,12 @@ pub(crate) async fn run_signer(
     let (log_format, tap) = (args.log_format, args.signature_tap.as_deref());
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     logging::start_exporting(log_format, &args.export, "interlock-signer", &instance)?;
-    let run = async |channels: Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
-        let _following = JoinSet::from_iter([guard_list::follow(path.to_owned(), channels)]);
+    let check = if config.ethereum.is_some() { check_process } else { check_readable_process };
+    let run = async |channels: Channels,
+                     check_in: CheckIn,
+                     lost: Pin<&mut dyn Future<Output = CommandError>>| {
+        let mut following = JoinSet::from_iter([guard_list::follow(path.to_owned(), channels)]);
+        following.spawn(settings::report_start_errors(check_in, path.to_owned(), check));
         notify_ready();
         // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
         // manager starts a new one.
@@ -163,12 +167,13 @@ pub(crate) async fn run_signer(
             log_format,
             &format!("signer {} runs with {} key(s)", signer.holder(), signer.key_count()),
         );
-        let channels = signer.channels().clone();
-        let ended = run(channels, Box::pin(loaded.follow(&mut signer, hangups)).as_mut()).await;
+        let (channels, check_in) = (signer.channels().clone(), signer.check_in().clone());
+        let ended = run(channels, check_in, Box::pin(loaded.follow(&mut signer, hangups)).as_mut()).await;
         signer.shutdown().await;
         return ended;
     }
     let signer = EthereumSigner::start(&config, tap).await.map_err(at_start)?;
+    settings::report_running(signer.check_in(), [path]);
     let keys = signer.key_count();
     logging::note(
         log_format,
@@ -178,10 +183,26 @@ pub(crate) async fn run_signer(
         // Filters and searches of operators contain this target.
         tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
-    let ended =
-        run(signer.channels().clone(), pin!(permissions::follow(path, &config, &signer, hangups))).await;
+    let ended = run(
+        signer.channels().clone(),
+        signer.check_in().clone(),
+        pin!(permissions::follow(path, &config, &signer, hangups)),
+    )
+    .await;
     signer.shutdown().await;
     ended
+}
+
+/// What every signer needs, without its keys.
+fn check_process(path: &Path) -> Result<(), String> {
+    let (file, mut config) = ConfigFile::read::<SignerConfig>(path).map_err(|error| error.to_string())?;
+    config.resolve_paths(file.directory());
+    interlock_signer::check_process(&config).map_err(|error| error.to_string())
+}
+
+/// [`Loaded`] reports a file that cannot be read, and one cause must raise one alarm.
+fn check_readable_process(path: &Path) -> Result<(), String> {
+    if ConfigFile::read::<SignerConfig>(path).is_ok() { check_process(path) } else { Ok(()) }
 }
 
 async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
@@ -234,7 +255,8 @@ pub fn check(path: &Path) -> Result<String, CommandError> {
 
 fn check_start(path: &Path) -> Result<String, CommandError> {
     let (file, config) = read(path)?;
-    let identity = check_identity(path, &config.tls, &[Role::Signer])?;
+    let identity =
+        check_identity(path, &config.tls, KeptFile::of_service(&config.state_dir), &[Role::Signer])?;
     if config.ethereum.is_some() {
         interlock_signer::check_start_ethereum(&config).map_err(|error| file.wrong(error.to_string()))?;
         return Ok(format!("{identity}, Ethereum keys, {} guard node(s)", config.guards.len()));

@@ -109,6 +109,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         freezes_by_default: false,
         explained_height: None,
         freeze_note: None,
+        team_name: None,
         primary: None,
     }
 }

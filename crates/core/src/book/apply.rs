@@ -89,6 +89,10 @@ impl Book {
                 self.check_cluster(command)?;
                 Ok(self.announcements.apply(announcement, *step))
             }
+            Action::Fleet(change) => {
+                self.check_cluster(command)?;
+                self.fleet.apply(change)
+            }
             Action::Approve { holder, epoch, intent } => {
                 let (cluster, old) = (self.cluster, self.old_rules());
                 let record = self.record(command)?;
@@ -188,6 +192,7 @@ fn change(
         | Action::Remove { .. }
         | Action::SetMaintenance { .. }
         | Action::Announce { .. }
+        | Action::Fleet(_)
         | Action::DiscardJump { .. }
         | Action::CheckHistory
         | Action::LiftQuarantine { .. }
@@ -227,6 +232,9 @@ fn change(
         }
         Action::SetPrimary { expected_version, signer, reason: _ } => {
             operator::set_primary(record, *expected_version, signer.as_ref())
+        }
+        Action::SetTeam { expected_version, team_name, reason: _ } => {
+            operator::set_team(record, *expected_version, team_name)
         }
         Action::ExplainHeight { height } => Ok(outage::explain(record, *height)),
         Action::SetShare { signer, share } => split::set_share(record, signer, *share),

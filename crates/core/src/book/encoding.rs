@@ -6,6 +6,7 @@ use super::quarantine::Facts;
 use super::removal::Removed;
 use super::restored::Continued;
 use crate::announcement::Announcements;
+use crate::fleet::Fleet;
 use crate::ids::{ClusterId, KeyId};
 use crate::names::Records;
 use crate::old::quarantine::Evidence;
@@ -42,6 +43,9 @@ struct EncodedBook<'a> {
     /// Absent while there are none.
     #[n(9)]
     announcements: Option<Cow<'a, Announcements>>,
+    /// Absent while it is empty.
+    #[n(10)]
+    fleet: Option<Cow<'a, Fleet>>,
 }
 
 impl<C> Encode<C> for Book {
@@ -57,6 +61,7 @@ impl<C> Encode<C> for Book {
             evidence: self.evidence.as_ref().map(Cow::Borrowed),
             facts: self.facts.as_ref().map(Cow::Borrowed),
             announcements: (!self.announcements.is_empty()).then_some(Cow::Borrowed(&self.announcements)),
+            fleet: (self.fleet != Fleet::default()).then_some(Cow::Borrowed(&self.fleet)),
         };
         encoded.encode(e, context)
     }
@@ -75,6 +80,7 @@ impl<'b, C> Decode<'b, C> for Book {
             evidence,
             facts,
             announcements,
+            fleet,
         } = EncodedBook::decode(d, context)?;
         if names.len() != keys.len() || keys.iter().any(|(key, record)| names.get(&record.name) != Some(key))
         {
@@ -85,8 +91,17 @@ impl<'b, C> Decode<'b, C> for Book {
         let evidence = evidence.map(Cow::into_owned);
         let facts = facts.map(Cow::into_owned);
         let announcements = announcements.unwrap_or_default().into_owned();
-        let mut book =
-            Self { settings, removed, continued, evidence, facts, announcements, ..Self::new(cluster) };
+        let fleet = fleet.unwrap_or_default().into_owned();
+        let mut book = Self {
+            settings,
+            removed,
+            continued,
+            evidence,
+            facts,
+            announcements,
+            fleet,
+            ..Self::new(cluster)
+        };
         keys.into_owned().into_iter().for_each(|(key, record)| book.insert(key, *record));
         Ok(book)
     }

@@ -13,6 +13,7 @@ mod testnet;
 use crate::announcement::Announcements;
 use crate::command::Command;
 use crate::denial::Denial;
+use crate::fleet::Fleet;
 use crate::ids::{ClusterId, KeyId};
 use crate::key::KeyRecord;
 use crate::names::{Names, Records};
@@ -45,6 +46,7 @@ pub struct Book {
     /// `None` unless this cluster was restored, and has today's rule for its quarantines.
     pub(crate) facts: Option<quarantine::Facts>,
     announcements: Announcements,
+    fleet: Fleet,
     /// Only saves memory.
     pool: Pool,
 }
@@ -64,6 +66,7 @@ impl Book {
             evidence: None,
             facts: None,
             announcements: Announcements::default(),
+            fleet: Fleet::default(),
             pool,
         }
     }
@@ -84,6 +87,10 @@ impl Book {
 
     pub fn announcements(&self) -> &Announcements {
         &self.announcements
+    }
+
+    pub fn fleet(&self) -> &Fleet {
+        &self.fleet
     }
 
     pub fn key(&self, key: KeyId) -> Option<&KeyRecord> {

@@ -138,6 +138,7 @@ impl Book {
         assert!(cluster != self.cluster, "a restored cluster is another cluster");
         let mut restored = self.clone();
         restored.cluster = cluster;
+        restored.fleet.grants.clear();
         let first_epoch = self.first_epoch_of(cluster);
         restored.continued = Some(Continued { cluster: self.cluster, first_epoch });
         restored.removed.values_mut().for_each(|trace| trace.epoch = first_epoch);

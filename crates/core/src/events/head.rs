@@ -5,6 +5,7 @@ use super::{
     Act, AlarmRecord, ChainRecord, DAY_MS, EpochClock, EpochNote, Event, Fact, HOUR_MS, Note, Outline, Page,
     Sheet, Stamp, UsedCertificate, ValidatorAccount, is_race,
 };
+use crate::fleet::FleetChange;
 use crate::witness::Standing;
 use crate::{Action, AuditChain, Book, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict};
 use alloc::boxed::Box;
@@ -174,6 +175,8 @@ impl TrailHead {
             }
             (_, Action::Witness { .. }) => Some(ROUTINE),
             (Verdict::Approved(_) | Verdict::AlreadyDone { .. }, _) => return None,
+            (_, Action::Fleet(change)) if change.label().is_none() => return None,
+            (_, Action::Fleet(change)) if matches!(**change, FleetChange::SetHomes(..)) => Some(ROUTINE),
             (
                 _,
                 Action::Acquire { .. }

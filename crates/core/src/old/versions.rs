@@ -40,6 +40,7 @@ pub(crate) fn check_known(action: &Action, current: u32) -> Result<(), Denial> {
 fn first_version_of(action: &Action) -> u32 {
     match action {
         _ if action.has_types() => 10,
+        Action::Fleet(_) | Action::SetTeam { .. } => 10,
         Action::AddKey(add) => first_version_of_add(add),
         Action::SetPolicy { policy, .. } => first_version_of_policy(*policy),
         Action::SetAutomation { .. } | Action::Handover { grounds: Some(_), .. } => 3,

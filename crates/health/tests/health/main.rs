@@ -10,4 +10,5 @@ mod manual;
 mod pager;
 mod probes;
 mod real_causes;
+mod stops;
 mod world;

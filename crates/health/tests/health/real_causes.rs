@@ -7,6 +7,7 @@ use interlock_health::Kind::{self, *};
 
 const GUARD_NODES: &str = "crates/cli/tests/table/problems/guard_nodes.rs";
 const CLOCKS: &str = "crates/cli/tests/table/problems/clocks.rs";
+const FLEET: &str = "crates/cli/tests/table/problems/fleet.rs";
 const KEYS: &str = "crates/cli/tests/table/problems/keys.rs";
 const SIGNERS: &str = "crates/cli/tests/table/problems/signers.rs";
 const WITNESS: &str = "crates/cli/tests/table/problems/witness.rs";
@@ -31,6 +32,9 @@ fn test_of(kind: Kind) -> (&'static str, &'static str) {
         Quarantined | TooFewVoters | LateReport => {
             (GUARD_NODES, "a_signer_that_was_called_lost_returns_after_a_restore")
         }
+
+        WouldNotStart => (FLEET, "each_process_says_that_it_would_not_start_again"),
+        ReceiversDiffer => (FLEET, "a_receiver_that_the_leader_lacks_gets_each_alarm"),
 
         CertificateExpires | NoBackup => (CLOCKS, "nine_days_pass_without_upkeep"),
         ForkNear => (CLOCKS, "a_fork_comes_near"),

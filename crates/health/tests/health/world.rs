@@ -163,6 +163,7 @@ impl World {
             freezes_by_default: false,
             explained_height: None,
             freeze_note: None,
+            team_name: None,
             primary: None,
         };
         Self {
@@ -299,6 +300,7 @@ impl World {
         };
         let cosigners = names().into_iter().skip(1).zip(answers.map(Some)).collect();
         KeyReport {
+            node_error: None,
             is_late: false,
             fault: matches!(self.fault, Some(Fault::KeyStoreFails | Fault::TwoCosignersGone))
                 .then_some(KeyFault::KeyStore),

@@ -165,6 +165,12 @@ impl KeyBoard {
         self.reporter.change_key(self.key, |report| report.has_old_shares = has_old_shares);
     }
 
+    /// Reports why the connection to a validator node has failed.
+    pub fn set_node_error(&self, error: &str) {
+        self.reporter
+            .change_key(self.key, |report| report.node_error = Some(interlock_health::one_line(error)));
+    }
+
     /// Reports how the cosigners answer, until the key is closed.
     pub async fn follow_shares(self, mut shares: watch::Receiver<Shares>) {
         loop {

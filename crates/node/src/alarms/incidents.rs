@@ -24,6 +24,8 @@ struct Inner {
     /// How often this node stopped being the leader.
     step_downs: u64,
     receivers: usize,
+    /// For each receiver: this node sends to it even as a follower, because the leader lacks it.
+    stand_ins: Vec<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -127,6 +129,14 @@ impl Alarms {
         let own = self.own();
         let alarms = own.alarms.iter().filter(|((_, kind), _)| *kind == of);
         alarms.map(|((key, _), alarm)| (*key, alarm.text.clone())).collect()
+    }
+
+    pub(crate) fn set_stand_ins(&self, stand_ins: Vec<bool>) {
+        self.inner.lock().stand_ins = stand_ins;
+    }
+
+    pub(crate) fn stands_in(&self, receiver: usize) -> bool {
+        self.inner.lock().stand_ins.get(receiver) == Some(&true)
     }
 
     /// Returns the index of a new receiver.

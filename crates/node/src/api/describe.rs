@@ -5,6 +5,7 @@
 
 use crate::api::admission::caller::allowed;
 use crate::common::stopping::stopped;
+use interlock_proto::v1::fleet_server::FleetServer;
 use interlock_proto::v1::guard_server::GuardServer;
 use interlock_proto::v1::membership_server::MembershipServer;
 use interlock_proto::v1::operator_server::OperatorServer;
@@ -19,10 +20,11 @@ use tonic_health::{ServingStatus, pb::FILE_DESCRIPTOR_SET as HEALTH_DESCRIPTORS}
 
 /// The name of the whole node in the health protocol.
 const EVERYTHING: &str = "";
-const SERVICES: [&str; 4] = [
+const SERVICES: [&str; 5] = [
     EVERYTHING,
     <GuardServer<super::GuardService> as NamedService>::NAME,
     <OperatorServer<super::OperatorService> as NamedService>::NAME,
+    <FleetServer<super::fleet::FleetService> as NamedService>::NAME,
     <MembershipServer<super::MembershipService> as NamedService>::NAME,
 ];
 

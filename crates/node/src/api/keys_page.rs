@@ -14,7 +14,7 @@ pub(super) fn page(
 ) -> v1::ListKeysResponse {
     let mut page = v1::ListKeysResponse::default();
     let mut bytes = 0;
-    for (key, record) in state.keys_after(after).filter(|(_, record)| is_shown(record.name.as_str())) {
+    for (key, record) in state.keys_after(after).filter(|(_, record)| is_shown(record.name_for_teams())) {
         if bytes >= PAGE_BYTES_MAX {
             page.more = true;
             break;

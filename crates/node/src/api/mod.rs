@@ -4,6 +4,7 @@
 pub(crate) mod admission;
 mod answer;
 pub(crate) mod describe;
+pub(crate) mod fleet;
 mod keys_page;
 mod membership;
 mod operator;

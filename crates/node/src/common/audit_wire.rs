@@ -147,6 +147,8 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
             Step::Begin(_) => format!("begin the announced {announcement} ({reason})"),
             Step::End => format!("end the announced {announcement} ({reason})"),
         },
+        Action::Fleet(change) => change.to_string(),
+        Action::SetTeam { team_name, reason, .. } => format!("pass to the team of {team_name} ({reason})"),
         Action::RaiseRules { rules, .. } => format!("raise rule version to {rules}"),
     };
     match verdict {

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a restore makes no certificate valid that its backup or its surviving node knows as revoked.
 
+use interlock_core::State;
 use interlock_disk::{DiskError, RealDisk};
 use interlock_proto::v1;
 use interlock_store::{RevocationFile, RevocationFileError, RevocationList, Revocations, Roster};
@@ -45,12 +46,17 @@ fn shown(serials: &[String]) -> String {
     serials[..serials.len().min(SERIALS_SHOWN_MAX)].join(", ") + more
 }
 
-/// Checks the CA file of a new node. Changes nothing.
-pub fn check_revocations(old: &Roster, tls: &TlsFiles) -> Result<RevocationCheck, RevocationError> {
+/// Checks the CA file of a new node, with the lists that it gets from the old state. Changes nothing.
+pub fn check_revocations(
+    old: &Roster,
+    state: &State,
+    tls: &TlsFiles,
+) -> Result<RevocationCheck, RevocationError> {
     let Some(known) = &old.revocations else { return Ok(RevocationCheck::Unknown) };
     let revoked = known.certificates().count();
     if revoked > 0 {
-        let file = of_lists(&tls.revocation_lists()?);
+        let logged: Vec<Vec<u8>> = state.book().fleet().lists.values().map(|list| list.to_vec()).collect();
+        let file = of_lists(&tls.trust(&logged)?.by_authority());
         let serials: Vec<String> = known.revived_by(&file).map(|(_, serial)| serial.clone()).collect();
         if !serials.is_empty() {
             return Err(RevocationError::Revived { path: tls.ca.clone(), serials });

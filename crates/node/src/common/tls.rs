@@ -2,11 +2,11 @@
 
 use crate::config::TlsFiles;
 use interlock_proto::Identity;
-use interlock_tls::{Of, TlsError, TlsMaterial};
+use interlock_tls::{KeptFile, Of, TlsError, TlsMaterial};
 
 /// Loads the files and checks that the certificate belongs to this node.
-pub(crate) fn load(files: &TlsFiles, node_id: u64) -> Result<TlsMaterial, TlsError> {
-    let tls = files.load()?;
+pub(crate) fn load(files: &TlsFiles, kept: KeptFile, node_id: u64) -> Result<TlsMaterial, TlsError> {
+    let tls = files.load_with(kept)?;
     let expected = Identity::node(node_id);
     if *tls.identity() != expected {
         let (path, found) = (files.cert.clone(), tls.identity().clone());

@@ -1,13 +1,14 @@
 //! Settings for posting alarms. The address can contain a secret, so it is never printed.
 
 use crate::config::{ConfigError, refuse};
-use interlock_core::KeyPattern;
+use interlock_core::{ClusterId, KeyPattern};
 use interlock_health::Severity;
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_telemetry::post::{Options, Poster, TargetError, check};
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -242,6 +243,28 @@ impl Webhook {
         }
     }
 
+    /// A digest of each receiver: first those that get messages, then the heartbeats. Equal digests mean that the same
+    /// people get the same messages. It reads the secrets.
+    pub(crate) fn digests(all: &[Self], cluster: ClusterId) -> Vec<u64> {
+        let (heartbeats, others): (Vec<_>, Vec<_>) =
+            all.iter().partition(|it| it.format == Format::Heartbeat);
+        others.into_iter().chain(heartbeats).map(|receiver| receiver.digest(cluster)).collect()
+    }
+
+    fn digest(&self, cluster: ClusterId) -> u64 {
+        let Self { format, chat_id, keys, except_keys, severity, incidents, .. } = self;
+        let mut hash = Sha256::new_with_prefix(cluster.0);
+        hash.update(format!("{:?}", (format, chat_id, keys, except_keys, severity, incidents)));
+
+        // Another problem names a secret that cannot be read.
+        hash.update(self.address().unwrap_or_default());
+        if let (Format::PagerDuty, Ok(Some(service))) = (format, self.token()) {
+            hash.update(service.secret());
+        }
+        let digest = hash.finalize();
+        u64::from_be_bytes(std::array::from_fn(|at| digest[at]))
+    }
+
     pub(crate) fn check_secrets(all: &[Self]) -> Result<(), WebhookError> {
         all.iter().try_for_each(|settings| settings.open().map(drop))
     }
@@ -260,15 +283,7 @@ impl Webhook {
     /// Reads the secrets and prepares the connection to the receiver.
     pub(crate) fn open(&self) -> Result<(Poster, Option<Token>), WebhookError> {
         let token = self.token()?;
-        let url = match (&self.url, &self.url_file) {
-            (Some(url), _) => url.0.clone(),
-            (None, Some(file)) => match Token::load(file) {
-                Err(TokenError::Unsound { path, .. }) => return Err(WebhookError::NoAddress(path)),
-                loaded => read("url_file", loaded)?.secret().to_owned(),
-            },
-            (None, None) if self.format == Format::Telegram => TELEGRAM.to_owned(),
-            (None, None) => PAGERDUTY.to_owned(),
-        };
+        let url = self.address()?;
         let (url, bearer) = match (self.format, &token) {
             (Format::PagerDuty, _) => (url, None),
             (Format::Telegram, Some(token)) => {
@@ -283,6 +298,18 @@ impl Webhook {
             timeout: Duration::from_millis(self.timeout_ms),
         };
         Ok((Poster::new(&url, &options)?, token))
+    }
+
+    fn address(&self) -> Result<String, WebhookError> {
+        Ok(match (&self.url, &self.url_file) {
+            (Some(url), _) => url.0.clone(),
+            (None, Some(file)) => match Token::load(file) {
+                Err(TokenError::Unsound { path, .. }) => return Err(WebhookError::NoAddress(path)),
+                loaded => read("url_file", loaded)?.secret().to_owned(),
+            },
+            (None, None) if self.format == Format::Telegram => TELEGRAM.to_owned(),
+            (None, None) => PAGERDUTY.to_owned(),
+        })
     }
 
     fn token(&self) -> Result<Option<Token>, WebhookError> {

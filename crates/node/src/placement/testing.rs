@@ -67,6 +67,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         freezes_by_default: false,
         explained_height: None,
         freeze_note: None,
+        team_name: None,
         primary: None,
     }
 }

@@ -11,4 +11,4 @@ mod serving;
 mod start;
 
 pub use running::{RunningNode, StopError};
-pub use start::{StartError, check_data, check_start, start, start_on};
+pub use start::{StartError, check_data, check_restart, check_start, start, start_on};

@@ -95,6 +95,11 @@ impl RunningNode {
         })
     }
 
+    /// What this node reports about itself.
+    pub fn check_in(&self) -> &interlock_tls::CheckIn {
+        &self.health.check_in
+    }
+
     /// The present alarms, one line each. Only the leader has any.
     pub fn alarms(&self) -> Vec<String> {
         let (alarms, untold) = self.health.alarms.list();

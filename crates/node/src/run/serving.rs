@@ -1,13 +1,15 @@
 //! The two gRPC servers, with their services and limits.
 
 use crate::api::admission::{Admit, Port};
+use crate::api::fleet::FleetService;
 use crate::api::{GuardService, MembershipService, OperatorService, PeerService, Shared};
 use crate::common::stopping::stopped;
 use crate::config::{CLIENT_MESSAGE_BYTES_MAX, Listen};
-use crate::consensus::raft::MESSAGE_BYTES_MAX;
+use crate::consensus::raft::{MESSAGE_BYTES_MAX, PeerNetwork};
 use crate::run::StartError;
 use interlock_host::Listener;
 use interlock_proto::raft::raft_server::RaftServer;
+use interlock_proto::v1::fleet_server::FleetServer;
 use interlock_proto::v1::guard_server::GuardServer;
 use interlock_proto::v1::membership_server::MembershipServer;
 use interlock_proto::v1::operator_server::OperatorServer;
@@ -74,7 +76,7 @@ pub(crate) fn peer_router(peers: PeerService) -> Layered {
     server(Admit::ByRole).add_service(service)
 }
 
-pub(crate) fn client_router(shared: &Arc<Shared>, port: &Port) -> Layered {
+pub(crate) fn client_router(shared: &Arc<Shared>, network: PeerNetwork, port: &Port) -> Layered {
     let guard = GuardServer::new(GuardService::new(Arc::clone(shared)))
         .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
     let operator = OperatorServer::new(OperatorService::new(Arc::clone(shared)))
@@ -85,10 +87,13 @@ pub(crate) fn client_router(shared: &Arc<Shared>, port: &Port) -> Layered {
         proposer: shared.proposer.clone(),
         stopping: shared.stopping.clone(),
     };
+    let fleet = FleetServer::new(FleetService { shared: Arc::clone(shared), network })
+        .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
     server(Admit::Limited)
         .timeout(Duration::from_millis(port.accounts.limits.request_timeout_ms))
         .add_service(guard)
         .add_service(operator)
+        .add_service(fleet)
         .add_service(MembershipServer::new(members).max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX))
 }
 

@@ -6,7 +6,7 @@ use crate::alarms::announcements::follow_announcements;
 use crate::alarms::health::{Memory, Monitor};
 use crate::alarms::webhook;
 use crate::api::admission::Port;
-use crate::api::{PeerService, Shared, describe, raise_to};
+use crate::api::{PeerService, Shared, describe, fleet, raise_to};
 use crate::common::metrics::{self, Metrics};
 use crate::common::revocations;
 use crate::common::stopping::until;
@@ -35,7 +35,7 @@ use interlock_store::{
     identity,
 };
 use interlock_telemetry::http::{Token, TokenError};
-use interlock_tls::{LOOK_EVERY, TlsError, TlsMaterial};
+use interlock_tls::{CheckIn, KeptFile, LOOK_EVERY, TlsError, TlsMaterial};
 use openraft::SnapshotPolicy;
 use openraft::errors::{InitializeError, RaftError};
 use std::collections::BTreeMap;
@@ -87,9 +87,9 @@ struct Files {
     token: Option<Token>,
 }
 
-fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
+fn open_files(disk: Arc<dyn Disk>, config: &NodeConfig) -> Result<Files, StartError> {
     config.check()?;
-    let tls = tls::load(&config.tls, config.node_id)?;
+    let tls = tls::load(&config.tls, KeptFile::of_service(&config.data_dir).on(disk), config.node_id)?;
     let token = config.metrics.token_file.as_deref().map(Token::load).transpose()?;
     Ok(Files { tls, token })
 }
@@ -97,8 +97,14 @@ fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
 /// Does the same checks as a start, up to the point where it opens the data directory. It also reads the secrets
 /// of the webhook, which a start does not need.
 pub fn check_start(config: &NodeConfig) -> Result<(), StartError> {
-    open_files(config)?;
+    open_files(Arc::new(RealDisk), config)?;
     Ok(Webhook::check_secrets(&config.webhook)?)
+}
+
+/// Whether a running node would start again with these settings.
+pub fn check_restart(config: &NodeConfig) -> Result<(), StartError> {
+    open_files(Arc::new(RealDisk), config)?;
+    check_data(config)
 }
 
 /// Checks that the data directory belongs to this node, as a start does. It locks nothing, so the node may be running.
@@ -125,7 +131,7 @@ pub async fn start_on(
     options: StoreOptions,
     config: NodeConfig,
 ) -> Result<RunningNode, StartError> {
-    let Files { tls, token } = open_files(&config)?;
+    let Files { tls, token } = open_files(Arc::clone(&disk), &config)?;
     let metrics = Arc::new(Metrics::default());
     let probe = DiskProbe::new(Arc::clone(&disk), &config.data_dir);
     let store = open_store(disk, options, &config, &metrics, &tls)?;
@@ -156,6 +162,7 @@ pub async fn start_on(
         witnesses: Arc::default(),
         peers: known_peers,
         tls: tls.clone(),
+        check_in: CheckIn::of_service(&tls, &config.data_dir),
         metrics: Arc::clone(&metrics),
         trusted: outlook.trusted.clone(),
         disk: Arc::new(probe),
@@ -176,7 +183,7 @@ pub async fn start_on(
     let admission_control = Arc::clone(&shared.health.admission);
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
-    serve_clients(&mut tasks, &shared, &outlook.trusted, port("client server", clients))?;
+    serve_clients(&mut tasks, &shared, network.clone(), port("client server", clients))?;
     start_observers(&mut tasks, &shared, &config, comparison);
     let https = https.map(|listener| port("HTTPS server", listener));
     let (keys_max, started_at) = (config.metrics.keys_max, SystemTime::now());
@@ -267,14 +274,21 @@ fn consensus_error(error: impl ToString) -> StartError {
 fn serve_clients(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
-    trusted: &watch::Receiver<bool>,
+    network: PeerNetwork,
     port: Port,
 ) -> Result<(), StartError> {
-    let router = client_router(shared, &port);
+    let trusted = &shared.health.trusted;
+    let router = client_router(shared, network, &port);
     let (router, health) = describe::add_reflection(router).map_err(StartError::Reflection)?;
     let reporting = describe::report_health(health, trusted.clone(), shared.stopping.clone());
     tasks.spawn(reporting.map(|()| "stopped".to_owned()));
-    serve(tasks, port, confirmed(trusted.clone()), router, shared.stopping.clone());
+
+    let node = Arc::clone(shared);
+    let ready = async move {
+        confirmed(node.health.trusted.clone()).await;
+        fleet::learn_logged_lists(&node).await;
+    };
+    serve(tasks, port, ready, router, shared.stopping.clone());
     Ok(())
 }
 
@@ -309,15 +323,15 @@ fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<Loca
     })
 }
 
-/// Starts the tasks that Raft needs while the node runs, and the trials.
+/// Starts the tasks that Raft needs while the node runs, the trials, and the upkeep of the fleet.
 fn start_raft_tasks(
     tasks: &mut JoinSet<String>,
-    shared: &Shared,
+    shared: &Arc<Shared>,
     network: PeerNetwork,
     log: LogStore,
     storage: Storage,
 ) {
-    let Shared { stopping, peers, .. } = shared;
+    let Shared { stopping, peers, .. } = &**shared;
     let Cluster { raft, roles, .. } = &*shared.cluster;
     tasks.spawn(until(stopping.clone(), watch_quorum(raft.clone(), roles.clone(), Arc::clone(peers))));
     tasks.spawn(until(
@@ -330,6 +344,8 @@ fn start_raft_tasks(
     let keys =
         KeyTrials { witnesses: Arc::clone(&shared.health.witnesses), executor: Arc::clone(&shared.executor) };
     tasks.spawn(until(stopping.clone(), trials::run(shared.node_trials(network.clone()), keys)));
+    tasks.spawn(until(stopping.clone(), fleet::keep_checking_in(Arc::clone(shared), network.clone())));
+    tasks.spawn(until(stopping.clone(), fleet::keep_log(Arc::clone(shared))));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));
 }
 

@@ -7,6 +7,7 @@
 //! has been copied, and one stream is closed. If both were closed, a copy could stop the original.
 
 mod cadence;
+pub(crate) mod check_ins;
 pub(crate) mod inbox;
 pub(crate) mod key_files;
 #[cfg(test)]
@@ -175,6 +176,7 @@ pub(crate) struct Sessions {
     pub(crate) inboxes: inbox::Inboxes,
     pub(crate) trials: trials::Trials,
     pub(crate) key_files: Arc<key_files::KeyFiles>,
+    pub(crate) check_ins: check_ins::CheckIns,
     inner: Mutex<Inner>,
     changed: Notify,
     /// Newest signatures of each key since this node started. Sessions send them to standbys.

@@ -38,8 +38,14 @@ async fn services(cluster: &Cluster, caller: &Identity) -> Result<BTreeSet<Strin
 async fn reflection_shows_the_public_api_to_every_role() {
     let cluster = Cluster::running().await;
     let public = BTreeSet::from(
-        ["grpc.health.v1.Health", "interlock.v1.Guard", "interlock.v1.Membership", "interlock.v1.Operator"]
-            .map(str::to_owned),
+        [
+            "grpc.health.v1.Health",
+            "interlock.v1.Fleet",
+            "interlock.v1.Guard",
+            "interlock.v1.Membership",
+            "interlock.v1.Operator",
+        ]
+        .map(str::to_owned),
     );
     for caller in [identity("alpha", Role::Signer), identity("eve", Role::Viewer), Identity::node(2)] {
         let mut shown = services(&cluster, &caller).await.unwrap();

@@ -102,7 +102,7 @@ async fn a_standby_with_the_wrong_key_file_is_never_chosen_and_it_is_said_why() 
     let wrong = Actor::start(&cluster, "beta", Script::new(&[0xab; 32], 2));
     wrong.wait_until_known(&cluster).await;
     for force in [false, true] {
-        let beta = ["beta is connected, but not with this key; it has abab", "check its key file"];
+        let beta = ["beta is connected, but not with this key", "check its key file"];
         refused(&cluster, Some("beta"), force, &beta).await;
         refused(&cluster, None, force, &beta).await;
     }

@@ -22,6 +22,7 @@ const MATRIX: &str = "
     grpc.reflection.v1.ServerReflection/ServerReflectionInfo         nsovb
     interlock.raft.v1.Raft/Append                                    n
     interlock.raft.v1.Raft/AppendStream                              n
+    interlock.raft.v1.Raft/CheckIn                                   n
     interlock.raft.v1.Raft/CompareChain                              n
     interlock.raft.v1.Raft/EventPage                                 n
     interlock.raft.v1.Raft/InstallSnapshot                           n
@@ -33,6 +34,12 @@ const MATRIX: &str = "
     interlock.raft.v1.Raft/TransferLeader                            n
     interlock.raft.v1.Raft/Trial                                     n
     interlock.raft.v1.Raft/Vote                                      n
+    interlock.v1.Fleet/AskStop                                       o
+    interlock.v1.Fleet/CheckIn                                       sovb
+    interlock.v1.Fleet/DeliverCertificate                            o
+    interlock.v1.Fleet/ListFleet                                     ov
+    interlock.v1.Fleet/Revoke                                        o
+    interlock.v1.Fleet/SubmitRequest                                 ovb
     interlock.v1.Guard/Acquire                                       s
     interlock.v1.Guard/Approve                                       s
     interlock.v1.Guard/ApproveBatch                                  s
@@ -79,6 +86,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/SetPolicy                                  o
     interlock.v1.Operator/SetPrimary                                 o
     interlock.v1.Operator/SetSigners                                 o
+    interlock.v1.Operator/SetTeam                                    o
     interlock.v1.Operator/ShowKey                                    ov
     interlock.v1.Operator/TestWebhook                                o
     interlock.v1.Operator/UnfreezeKey                                o

@@ -7,6 +7,7 @@ use crate::support::{Cluster, DEADLINE, eventually, free_address};
 use crate::witness::report_epoch;
 use interlock_core::events::{self, Fact, KeyPrefix, TrailView};
 use interlock_health::LISTED_MAX;
+use interlock_proto::v1::fleet_client::FleetClient;
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::v1::operator_client::OperatorClient;
 use interlock_proto::v1::{announce_request, get_key_request::Selector, set_automation_request};
@@ -15,10 +16,22 @@ use tokio_stream::StreamExt as _;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// Each method that an operator may call is in one of these three lists, or in [`about_key`].
-const REFUSED: &[&str] =
-    &["ChangeMembers", "NoteBackup", "RaiseRules", "SaveBackup", "TestWebhook", "TransferLeader"];
-const WITHOUT_KEYS: &[&str] = &["Check", "Members", "ServerReflectionInfo", "Watch", "WatchMembers"];
+/// Each method that an operator may call is in one of these lists, or in [`about_key`].
+const REFUSED: &[&str] = &[
+    "ChangeMembers",
+    "DeliverCertificate",
+    "NoteBackup",
+    "RaiseRules",
+    "Revoke",
+    "SaveBackup",
+    "SetTeam",
+    "TestWebhook",
+    "TransferLeader",
+];
+const WITHOUT_KEYS: &[&str] =
+    &["Check", "CheckIn", "ListFleet", "Members", "ServerReflectionInfo", "Watch", "WatchMembers"];
+/// These are about one process. Without it, they are refused.
+const ABOUT_PROCESS: &[&str] = &["AskStop", "SubmitRequest"];
 const LISTS: &[&str] = &["AuditPage", "AuditTail", "EventTrail", "Events", "ListKeys", "NodeStatus"];
 
 /// No key has it. So an admitted change reaches the approval rules, but the keys stay as they are.
@@ -95,7 +108,11 @@ impl Teams {
     }
 
     fn shows_foreign(&self, answer: &str) -> bool {
-        answer.contains("osmo") || has_bytes(answer, b"osmo") || has_bytes(answer, &self.foreign.id)
+        let id: String = self.foreign.id.iter().map(|byte| format!("{byte:02x}")).collect();
+        answer.contains("osmo")
+            || answer.contains(&id)
+            || has_bytes(answer, b"osmo")
+            || has_bytes(answer, &self.foreign.id)
     }
 }
 
@@ -225,7 +242,7 @@ async fn each_method_has_a_decision_for_teams_and_keeps_it() {
             let channel = teams.cluster.channel_with(0, address_of(&teams.cluster, &path), &files);
             let own = about_key(channel.clone(), method, &teams.own, &teams.own).await;
 
-            if !roles.contains(letter) || REFUSED.contains(&method) {
+            if !roles.contains(letter) || REFUSED.contains(&method) || ABOUT_PROCESS.contains(&method) {
                 assert_eq!(call(&channel, &path).await, Code::PermissionDenied, "{role} {path}");
                 assert!(own.is_none_or(|own| !is_admitted(&own)), "{role} {path}");
             } else if let Some(own) = own {
@@ -249,7 +266,7 @@ async fn each_list_has_the_own_key_and_nothing_of_the_other_team() {
     let teams = Teams::start().await;
     eventually("the problem of the shared signer", async || {
         let status = list(teams.team(Role::Viewer), "NodeStatus", None).await.unwrap();
-        status.contains("chains/[other]: key [other]").then_some(())
+        status.contains("an operator without a limit sees it").then_some(())
     })
     .await;
 
@@ -261,6 +278,10 @@ async fn each_list_has_the_own_key_and_nothing_of_the_other_team() {
         let answer = list(teams.team(Role::Viewer), method, None).await.unwrap();
         assert!(has_bytes(&answer, &teams.own.id) && !teams.shows_foreign(&answer), "{method}: {answer}");
     }
+    let fleet =
+        text(FleetClient::new(teams.team(Role::Viewer)).list_fleet(v1::ListFleetRequest::default()).await)
+            .unwrap();
+    assert!(fleet.contains("third") && !teams.shows_foreign(&fleet), "{fleet}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -278,17 +299,57 @@ async fn a_team_takes_no_signer_and_no_public_key_of_another_team() {
         ("osmo-b", false, false, false),
         ("juno-new", false, true, true),
         ("atom-new", false, true, true),
+        ("atom-testnet-a", false, false, false),
         ("atomic", false, false, false),
         ("osmo-new", false, false, false),
     ] {
         assert_eq!(about_signer(team.clone(), Some(signer), false).await, [may_stop; 2], "{signer}");
         assert_eq!(about_signer(team.clone(), Some(signer), true).await, [may_undo; 2], "{signer}");
+        let process = Some(v1::ask_stop_request::Process::Signer(signer.into()));
+        let asked = FleetClient::new(team.clone()).ask_stop(request!(AskStopRequest { process })).await;
+        assert!(
+            is_admitted(&asked) == may_stop && !teams.shows_foreign(&format!("{:?}", asked.ok())),
+            "{signer}"
+        );
 
         let add = new_key(&format!("juno-{signer}"), 7, &["juno-a", signer]);
         let set = request!(SetSignersRequest { key_id: teams.own.id.clone(), signers: add.signers.clone() });
         assert_eq!(is_admitted(&rpc.set_signers(set).await), may_register, "{signer}");
         assert_eq!(is_admitted(&rpc.add_key(add).await), may_register, "{signer}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_that_has_passed_is_lost_to_its_old_team_at_once() {
+    let teams = Teams::start().await;
+    let new_team =
+        Identity::new("green", Role::Operator).unwrap().limited_to(vec!["green-*".parse().unwrap()]).unwrap();
+    let (old, new) = (teams.team(Role::Operator), teams.cluster.channel(0, &new_team));
+    let key_id = teams.own.id.clone();
+    let pass = v1::SetTeamRequest {
+        key_id,
+        expected_version: 1,
+        team_name: "green-1".into(),
+        reason: "sold".into(),
+    };
+    OperatorClient::new(teams.full()).set_team(pass).await.unwrap();
+
+    for (path, _) in matrix().into_iter().filter(|(path, _)| {
+        path.contains("Operator") && !path.contains("AddKey") && !path.contains("Removed")
+    }) {
+        let method = path.rsplit('/').next().unwrap();
+        for (channel, is_owner) in [(old.clone(), false), (new.clone(), true)] {
+            if let Some(answer) = about_key(channel.clone(), method, &teams.own, &teams.own).await {
+                assert_eq!(is_admitted(&answer), is_owner, "{method}: {answer:?}");
+            }
+            if LISTS.contains(&method) && method != "NodeStatus" {
+                let answer = list(channel, method, None).await.unwrap();
+                assert_eq!(has_bytes(&answer, &teams.own.id), is_owner, "{method}: {answer}");
+            }
+        }
+    }
+    assert_eq!(about_signer(old, Some("juno-a"), false).await, [false; 2]);
+    assert_eq!(about_signer(new, Some("juno-a"), false).await, [true; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

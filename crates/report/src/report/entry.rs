@@ -201,6 +201,8 @@ fn change(action: &Action) -> Option<Change> {
         Action::Announce { announcement, step, reason } => {
             signed(step.label(), reason, Some(announcement.to_string()))
         }
+        Action::Fleet(change) => unsigned(change.label()?, Some(change.to_string())),
+        Action::SetTeam { team_name, reason, .. } => signed("team-set", reason, Some(team_name.to_string())),
         Action::RaiseRules { rules, .. } => unsigned("rules-raised", Some(format!("rule version {rules}"))),
         Action::Witness { seen: Witnessed::ForeignVote { position, .. }, .. } => {
             unsigned("copy-seen", Some(position.to_string()))

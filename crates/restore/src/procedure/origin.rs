@@ -118,7 +118,7 @@ impl Origin {
         config: &NodeConfig,
         sources: &Sources,
     ) -> Result<(Evidence, Survey), ProcedureError> {
-        let revocations = interlock_node::check_revocations(&self.roster, &config.tls)?;
+        let revocations = interlock_node::check_revocations(&self.roster, &self.state, &config.tls)?;
         if self.is_empty_node {
             (self.notes.text)(
                 "this guard node never started, or never joined its cluster, so its data has no keys. Use another node's data, or a backup",

@@ -168,7 +168,7 @@ impl EthereumSigner {
     ) -> Result<Self, EthereumError> {
         let ethereum = config.check_ethereum()?;
         let permissions = Permissions::load(ethereum)?;
-        let local = LocalState::open(&*disk, config)?;
+        let local = LocalState::open(&disk, config)?;
         let https = ethereum.https.as_ref().map(HttpsConfig::load).transpose()?;
         let network = ethereum.network()?;
         let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&local.lock))?;
@@ -231,6 +231,11 @@ impl EthereumSigner {
     /// The channels to the guard nodes. They follow changes of the configuration.
     pub fn channels(&self) -> &Channels {
         &self.process.channels
+    }
+
+    /// What this signer reports about itself.
+    pub fn check_in(&self) -> &interlock_client::CheckIn {
+        &self.process.check_in
     }
 
     /// The address of the server for validator clients.

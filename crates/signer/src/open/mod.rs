@@ -15,7 +15,7 @@ pub(crate) use keys::{one_cluster, open_keys, open_whole};
 use crate::config::{ConfigError, HttpsConfig, KeyConfig, KeyProtocol, SignerConfig};
 use crate::http_server::HttpsError;
 use crate::sign::SignatureLogError;
-use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
+use interlock_client::{Channels, ChannelsError, KeptFile, TlsError, TlsMaterial};
 use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::Disk;
@@ -88,7 +88,14 @@ pub enum StartError {
 
 /// Loads the certificate of this signer, and the signer name in it.
 pub(crate) fn open_certificate(config: &SignerConfig) -> Result<(TlsMaterial, SignerId), StartError> {
-    let tls = config.tls.load()?;
+    open_certificate_with(config, KeptFile::of_service(&config.state_dir))
+}
+
+pub(crate) fn open_certificate_with(
+    config: &SignerConfig,
+    kept: KeptFile,
+) -> Result<(TlsMaterial, SignerId), StartError> {
+    let tls = config.tls.load_with(kept)?;
     let not_a_signer = || StartError::NotASigner { found: tls.identity().to_string() };
     let signer = signer_name(tls.identity()).ok_or_else(not_a_signer)?;
     Ok((tls, signer))
@@ -128,7 +135,7 @@ pub(crate) fn open_baker_https(config: &SignerConfig) -> Result<Option<TlsAccept
 }
 
 /// Checks what every signer needs, for keys of any type.
-pub(crate) fn check_process(config: &SignerConfig) -> Result<(), StartError> {
+pub fn check_process(config: &SignerConfig) -> Result<(), StartError> {
     let (tls, _) = open_certificate(config)?;
     Channels::new(&config.guards, &tls)?;
     open_token(config).map(drop)

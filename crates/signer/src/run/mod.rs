@@ -139,7 +139,7 @@ impl Signer {
         signature_log: Option<&Path>,
         needed: Needed,
     ) -> Result<(Self, KeyFailures), StartError> {
-        let local = LocalState::open(&*disk, config)?;
+        let local = LocalState::open(&disk, config)?;
         let (keys, mut failures) = open_keys(&*disk, config, &local.signer);
         needed.check(keys.len(), &mut failures)?;
         let cluster = one_cluster(&keys)?;
@@ -262,6 +262,11 @@ impl Signer {
     /// This process, as the guard cluster knows it.
     pub fn holder(&self) -> &Holder {
         &self.process.me
+    }
+
+    /// What this signer reports about itself.
+    pub fn check_in(&self) -> &interlock_client::CheckIn {
+        &self.process.check_in
     }
 
     /// The channels to the guard nodes. After a change of the configuration, call [`Channels::set_endpoints`].
@@ -388,7 +393,7 @@ fn is_startable(
             found.is_ok_and(|found| found.key == public)
         }
     };
-    keys.iter().all(would_open) && config.tls.load().is_ok()
+    keys.iter().all(would_open) && open::open_certificate(config).is_ok()
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use super::page::{KeysPage, Site, serve};
 use crate::config::SignerConfig;
-use crate::open::{StartError, lock_state_dir, open_certificate, open_token, random};
+use crate::open::{StartError, lock_state_dir, open_certificate_with, open_token, random};
 use crate::sign::SignatureLog;
-use interlock_client::{Channels, GuardClient, LOOK_EVERY, LeaderClient, MemberFile, TlsMaterial};
+use interlock_client::{Channels, CheckIn, GuardClient, KeptFile, LeaderClient, MemberFile, TlsMaterial};
 use interlock_core::{ClusterId, Holder, Incarnation, SignerId};
 use interlock_disk::{DirectoryLock, Disk};
 use interlock_telemetry::http::Token;
@@ -28,6 +28,7 @@ pub(crate) struct Process {
     pub(crate) me: Holder,
     pub(crate) tls: TlsMaterial,
     pub(crate) channels: Channels,
+    pub(crate) check_in: CheckIn,
     pub(crate) leader: LeaderClient,
     pub(crate) guard: GuardClient,
     pub(crate) signature_log: Option<Arc<SignatureLog>>,
@@ -39,10 +40,11 @@ pub(crate) struct Process {
 }
 
 impl LocalState {
-    pub(crate) fn open(disk: &dyn Disk, config: &SignerConfig) -> Result<Self, StartError> {
-        let (tls, signer) = open_certificate(config)?;
+    pub(crate) fn open(disk: &Arc<dyn Disk>, config: &SignerConfig) -> Result<Self, StartError> {
+        let (tls, signer) =
+            open_certificate_with(config, KeptFile::of_service(&config.state_dir).on(Arc::clone(disk)))?;
         let metrics_token = open_token(config)?;
-        let lock = Arc::new(lock_state_dir(disk, &config.state_dir)?);
+        let lock = Arc::new(lock_state_dir(&**disk, &config.state_dir)?);
         Ok(Self { signer, lock, tls, metrics_token })
     }
 
@@ -61,11 +63,13 @@ impl LocalState {
         let members = MemberFile::of_service(&config.state_dir).on(Arc::clone(disk));
         let channels = Channels::new(&config.guards, &tls)?.following(Some(cluster), Some(members));
         let leader = LeaderClient::new(channels.clone());
+        let check_in = CheckIn::of_service(&tls, &config.state_dir);
         Ok(Process {
             guard: GuardClient::new(leader.clone(), cluster, incarnation, config.timing.attempt_timeout()),
             signature_log: signature_log.map(Arc::new),
             stop: watch::Sender::new(false),
-            background: JoinSet::from_iter([tls.clone().keep_fresh(LOOK_EVERY)]),
+            background: JoinSet::from_iter([channels.clone().keep_checking_in(check_in.clone())]),
+            check_in,
             state_lock: lock,
             me,
             tls,

@@ -8,8 +8,8 @@ mod run;
 use std::fmt;
 use std::sync::Arc;
 
-use interlock_core::Command;
 use interlock_core::events::{self, Stamp};
+use interlock_core::{Action, Command};
 use thiserror::Error;
 use tokio::sync::Semaphore;
 
@@ -25,6 +25,8 @@ const COMMAND_HEAP_BYTES: usize = 48;
 const BATCH_VERSION: u8 = 1;
 /// In this version, a [`Stamp`] comes before the commands, and there may be no command.
 const STAMPED_VERSION: u8 = 2;
+/// The same, with a command about the fleet. A release without those asks for an upgrade, instead of reporting damage.
+const FLEET_VERSION: u8 = 3;
 
 /// Most bytes before the commands in an encoded batch: the version, a stamp without notes, and the number of commands.
 const HEAD_BYTES_MAX: usize = 512;
@@ -136,8 +138,11 @@ impl Batch {
         runs: u64,
         body: &[u8],
     ) -> Result<Batch, BatchError> {
+        let is_of_fleet =
+            |command: &Command| matches!(command.action, Action::Fleet(_) | Action::SetTeam { .. });
+        let version = if commands.iter().any(is_of_fleet) { FLEET_VERSION } else { STAMPED_VERSION };
         let mut encoded = match &stamp {
-            Some(stamp) => [&[STAMPED_VERSION], &*events::to_bytes(stamp)].concat(),
+            Some(stamp) => [&[version], &*events::to_bytes(stamp)].concat(),
             None => vec![BATCH_VERSION],
         };
         let mut head = minicbor::Encoder::new(&mut encoded);
@@ -188,7 +193,7 @@ impl Batch {
 
     /// Whether it has commands, and all of them ask for an approval.
     pub fn only_approves(&self) -> bool {
-        let approves = |command: &Command| matches!(command.action, interlock_core::Action::Approve { .. });
+        let approves = |command: &Command| matches!(command.action, Action::Approve { .. });
         !self.commands().is_empty() && self.commands().iter().all(approves)
     }
 
@@ -220,14 +225,14 @@ impl Batch {
 fn split_stamp(bytes: &[u8]) -> Result<(Option<Stamp>, &[u8]), BatchError> {
     match bytes.split_first().ok_or(BatchError::Empty)? {
         (&BATCH_VERSION, body) => Ok((None, body)),
-        (&STAMPED_VERSION, rest) => {
+        (&(STAMPED_VERSION | FLEET_VERSION), rest) => {
             let mut decoder = minicbor::Decoder::new(rest);
             let stamp: Stamp = decoder.decode().map_err(|error| BatchError::Malformed(error.to_string()))?;
             let (head, body) = rest.split_at(decoder.position());
             check_canonical(&stamp, head)?;
             Ok((Some(stamp), body))
         }
-        (&found, _) => Err(BatchError::Version { found, known: STAMPED_VERSION }),
+        (&found, _) => Err(BatchError::Version { found, known: FLEET_VERSION }),
     }
 }
 
@@ -280,6 +285,17 @@ mod tests {
     fn named(length: usize) -> Command {
         let reason = Reason::parse(&"x".repeat(length)).unwrap();
         Command { action: Action::Freeze { expected_version: 1, reason, note: None }, ..freeze() }
+    }
+
+    #[test]
+    fn only_a_command_about_the_fleet_needs_the_newest_version() {
+        let expire = Action::Fleet(Box::new(interlock_core::fleet::FleetChange::Expire(1)));
+        for (action, version) in [(freeze().action, STAMPED_VERSION), (expire, FLEET_VERSION)] {
+            let stamp = Stamp { unix_ms: 1, author: None, notes: Vec::new() };
+            let batch = Batch::of_front(&mut vec![Command { action, ..freeze() }], Some(stamp)).unwrap();
+            assert_eq!(batch.encoded()[0], version);
+            assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), batch.commands());
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use crate::base::new_files::NewFileError;
 use interlock_command::error::codes::{self, Code};
 use interlock_proto::IdentityError;
+use interlock_tls::{RenewalError, RequestError};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -27,6 +28,12 @@ pub enum PkiError {
     IsAuthority { path: PathBuf },
     #[error("{0:?} is not a serial number: use the hex digits that `pki show` prints")]
     Serial(String),
+    #[error("{}: {source}", path.display())]
+    Request { path: PathBuf, source: Box<RequestError> },
+    #[error(transparent)]
+    NewRequest(Box<RenewalError>),
+    #[error("the program {} has not signed: {reason}", path.display())]
+    Program { path: PathBuf, reason: String },
     #[error("cannot create a certificate: {0}")]
     Make(#[from] rcgen::Error),
     #[error("the operating system gives no random bytes: {0}")]
@@ -38,6 +45,10 @@ pub enum PkiError {
 }
 
 impl PkiError {
+    pub(crate) fn new_request(error: impl Into<RenewalError>) -> Self {
+        Self::NewRequest(Box::new(error.into()))
+    }
+
     pub(crate) fn unreadable(path: &Path, reason: impl ToString) -> Self {
         Self::Unreadable { path: path.to_owned(), reason: reason.to_string() }
     }
@@ -50,6 +61,9 @@ impl PkiError {
             | Self::Authority { .. }
             | Self::Unreadable { .. }
             | Self::ManyAuthorities { .. } => &codes::PKI_UNUSABLE,
+            Self::Request { .. } => &codes::INPUT_FILE_WRONG,
+            Self::NewRequest(_) => &codes::CERTIFICATES_UNUSABLE,
+            Self::Program { .. } => &codes::CERTIFICATES_PENDING,
             Self::Write(NewFileError::Exists { .. }) => &codes::PKI_EXISTS,
             Self::Make(_) | Self::Random(_) | Self::Directory { .. } | Self::Write(_) => &codes::WRITE_FAILED,
         }

@@ -5,8 +5,9 @@ use crate::base::error::start::at_start;
 use crate::base::output::{self, OutputFormat};
 use clap::Subcommand;
 use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline, guard_child};
+use interlock_client::KeptFile;
 use interlock_command::config::location::ConfigKind;
-use interlock_command::config::{ConfigFile, check_identity, guard_list, require_tls};
+use interlock_command::config::{ConfigFile, check_identity, guard_list, require_tls, settings};
 use interlock_command::error::CommandError;
 use interlock_command::error::codes::Exit;
 use interlock_command::logging::{self, LogFormat};
@@ -81,7 +82,10 @@ async fn start(named: Option<&Path>, log_format: LogFormat, end_with_stdin: bool
     let mut step_down = signal(SignalKind::user_defined1()).map_err(CommandError::Signals)?;
     let mut agent = Box::pin(Agent::start(&config)).await.map_err(at_start)?;
     logging::note(log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
-    let _following = JoinSet::from_iter([guard_list::follow(path, agent.channels().clone())]);
+    let mut following = JoinSet::from_iter([guard_list::follow(path.clone(), agent.channels().clone())]);
+    settings::report_running(agent.check_in(), [path.as_path()]);
+    let check = |path: &Path| read_and_check(path).map(drop).map_err(|error| error.to_string());
+    following.spawn(settings::report_start_errors(agent.check_in().clone(), path, check));
     let shutdown = wait_for_shutdown(end_with_stdin);
     tokio::pin!(shutdown);
     loop {
@@ -113,11 +117,16 @@ struct TimelineView {
     ttl_ms: u64,
 }
 
+fn read_and_check(path: &Path) -> Result<(AgentConfig, Timeline), CliError> {
+    let (config, timeline) = read(path)?;
+    check_identity(path, &config.tls, KeptFile::of_service(&config.state_dir), &[Role::Signer])?;
+    interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
+    Ok((config, timeline))
+}
+
 fn check(named: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
     let path = ConfigKind::Agent.path(named)?;
-    let (config, timeline) = read(&path)?;
-    check_identity(&path, &config.tls, &[Role::Signer])?;
-    interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
+    let (config, timeline) = read_and_check(&path)?;
     for warning in config.warnings() {
         output::note(&format!("warning: {warning}"));
     }

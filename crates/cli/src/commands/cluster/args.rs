@@ -2,7 +2,7 @@
 
 use crate::base::output::OutputFormat;
 use crate::operator::OperatorArgs;
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
@@ -23,6 +23,15 @@ pub(crate) enum ClusterCommand {
         #[command(flatten)]
         output: OutputFormat,
     },
+    /// Show the home, version, settings and certificate of each guard node, signer and agent
+    Processes {
+        #[command(flatten)]
+        operator: OperatorArgs,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
+    /// Ask whether a process may stop now, run your command, and wait until the process is back in order
+    Restart(ClusterRestartArgs),
     /// Make a node a voter; it must run and be formatted with --join
     Add(ClusterAddArgs),
     /// Remove a node permanently
@@ -106,4 +115,34 @@ pub(crate) struct ClusterRaiseRulesArgs {
     pub(crate) wait: u64,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("process").required(true).args(["node", "signer"])))]
+pub(crate) struct ClusterRestartArgs {
+    /// A guard node
+    #[arg(long, value_name = "ID")]
+    pub(crate) node: Option<u64>,
+    /// A signer or an agent
+    #[arg(long, value_name = "NAME")]
+    pub(crate) signer: Option<String>,
+    /// Only say whether it may stop now. Exit code 1: it may not
+    #[arg(long, conflicts_with = "command")]
+    pub(crate) check: bool,
+    /// Wait up to this long until it may stop
+    #[arg(long, value_name = "SECONDS", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=86400))]
+    pub(crate) wait: u64,
+    /// How long it may take to be back in order, after your command
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86400))]
+    pub(crate) timeout: u64,
+    /// Reason, for the audit trail and for a colleague who asks meanwhile
+    #[arg(long, default_value = "restart")]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) operator: OperatorArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+    /// The command that restarts it, such as `ssh HOST sudo systemctl restart interlock-node` [default: you restart it]
+    #[arg(last = true, value_name = "COMMAND")]
+    pub(crate) command: Vec<String>,
 }

@@ -2,7 +2,9 @@
 
 pub(crate) mod args;
 mod members;
+mod processes;
 mod raise_rules;
+mod restart;
 pub(crate) mod status;
 
 use crate::base::error::{CliError, codes};
@@ -24,6 +26,8 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status { operator, wait, output } => status::status(operator, *wait, *output).await,
         ClusterCommand::Members { operator, output } => members::show(operator, *output).await,
+        ClusterCommand::Processes { operator, output } => processes::show(operator, *output).await,
+        ClusterCommand::Restart(args) => restart::run(args).await,
         ClusterCommand::Add(ClusterAddArgs { id, addresses, change }) => {
             members::change(Goal::Add(new_member(*id, addresses)), *id, change).await
         }

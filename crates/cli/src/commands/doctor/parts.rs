@@ -8,7 +8,7 @@ use crate::commands::agent;
 use crate::commands::cluster::status;
 use crate::commands::node;
 use crate::operator::{self, OperatorArgs};
-use interlock_client::TlsFiles;
+use interlock_client::{KeptFile, TlsFiles};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::{signer, web3signer};
 use interlock_http::{Client, Request, Settings, StatusCode, Target};
@@ -45,7 +45,7 @@ async fn check_node(part: &Part) -> Result<Vec<Finding>, CliError> {
     let mut findings =
         vec![Finding::good(NODE, CONFIGURATION, part.file.display(), node::check(&part.file)?)];
     let (_, config) = crate::operator::node_config::read(&part.file)?;
-    findings.extend(expiries(NODE, &config.tls));
+    findings.extend(expiries(NODE, &config.tls, KeptFile::of_service(&config.data_dir)));
     let data = interlock_node::check_data(&config).map(|()| "it belongs to this node".to_owned());
     findings.push(Finding::of(NODE, "data", config.data_dir.display(), data.map_err(CliError::from)));
     let listen = &config.listen;
@@ -113,7 +113,7 @@ async fn check_agent(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, Cli
         let fix = "compare the file with the example of your chain in deploy/agent";
         findings.push(Finding::good(AGENT, "hooks", &about, warning).warning(fix, page));
     }
-    findings.extend(expiries(AGENT, &config.tls));
+    findings.extend(expiries(AGENT, &config.tls, KeptFile::of_service(&config.state_dir)));
     findings.extend(check_process(AGENT, part.process.as_ref(), &[], None).await);
     Ok(findings)
 }
@@ -131,7 +131,8 @@ async fn check_operator(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, 
     let about = part.file.display();
     let named = OperatorArgs { config: Some(part.file.clone()) };
     let mut findings = vec![Finding::good(OPERATOR, CONFIGURATION, &about, operator::check(&part.file)?)];
-    findings.extend(expiries(OPERATOR, &operator::operator_config(&named)?.1.tls));
+    let (file, config) = operator::operator_config(&named)?;
+    findings.extend(expiries(OPERATOR, &config.tls, KeptFile::beside(file.path())));
     if !args.offline {
         match confirmed_cluster(&named).await {
             Ok(cluster) => {
@@ -150,11 +151,11 @@ async fn confirmed_cluster(operator: &OperatorArgs) -> Result<status::ClusterVie
 }
 
 /// Certificates that must be renewed.
-fn expiries(part: &'static str, tls: &TlsFiles) -> Vec<Finding> {
+fn expiries(part: &'static str, tls: &TlsFiles, kept: KeptFile) -> Vec<Finding> {
     // If the files do not load, the check of the configuration has reported it.
-    let Ok(material) = tls.load() else { return Vec::new() };
+    let Ok(material) = tls.load_with(kept) else { return Vec::new() };
     let now = unix_seconds(SystemTime::now());
-    let fix = "run `interlock pki renew` on the machine of the CA, and copy the new files here; no restart is necessary";
+    let fix = "run `interlock pki sign --all` on the machine of the CA; no restart is necessary";
     let expiries = material.status().expiries.into_iter();
     let finding = expiries.filter_map(|expiry| {
         let found = Finding::good(part, "certificate", tls.cert.display(), expiry.warning(now)?);
@@ -234,7 +235,10 @@ mod tests {
             let identity = crate::commands::pki::parse_identity("signer", &format!("s{days}")).unwrap();
             let cert = crate::commands::pki::issue_certificate(scratch.path(), &identity, days).unwrap();
             let tls = TlsFiles { ca: ca.clone(), key: cert.with_extension("key"), cert };
-            let results: Vec<&str> = expiries("signer", &tls).iter().map(|found| found.result).collect();
+            let results: Vec<&str> = expiries("signer", &tls, KeptFile::of_service(scratch.path()))
+                .iter()
+                .map(|found| found.result)
+                .collect();
             assert_eq!(results, expected, "{days} days");
         }
     }

@@ -30,6 +30,8 @@ pub(crate) struct Watcher<'a> {
     source: Source,
     key: &'a v1::Key,
     from: LogPosition,
+    /// The newest approved height before `from`.
+    last_height: Option<u64>,
 }
 
 impl<'a> Watcher<'a> {
@@ -41,7 +43,11 @@ impl<'a> Watcher<'a> {
         let silent = || CliError::answer("no guard node reports the approvals of the key");
         let (node_id, status) = newest.ok_or_else(silent)?;
         let source = Source::Node { client: client.clone(), id: Some(node_id) };
-        Ok(Self { source, key, from: LogPosition { log_index: status.applied_index, item: 0 } })
+
+        // `key` is from before the drill, so it lacks what the other signer has signed before the way back.
+        let last_height =
+            crate::operator::read_key(client, &key.name).await?.approved.map(|approved| approved.height);
+        Ok(Self { source, key, from: LogPosition { log_index: status.applied_index, item: 0 }, last_height })
     }
 
     /// Waits until the new holder has an approval under its lease, but not longer than `patience`.
@@ -60,7 +66,7 @@ impl<'a> Watcher<'a> {
             is_lost: false,
             seen: Timing::default(),
         };
-        trail.seen.last_height = self.key.approved.map(|approved| approved.height);
+        trail.seen.last_height = self.last_height;
         let key = interlock_proto::key_id(&self.key.key_id).map_err(|error| error.to_string())?;
         loop {
             let page = self.source.page(self.from, Some(key)).await.map_err(|error| error.to_string())?;

@@ -52,6 +52,8 @@ pub(crate) enum KeyCommand {
     Policy(KeyPolicyArgs),
     /// Set the signers that may hold a key's lease
     Signers(KeySignersArgs),
+    /// Pass a key to another team; it keeps its name
+    Team(super::team::KeyTeamArgs),
     /// Stop a key until `key unfreeze`
     Freeze(KeyReasonArgs),
     /// Let a frozen key sign again

@@ -10,6 +10,7 @@ pub(crate) mod in_set;
 mod lift_quarantine;
 mod read_validator;
 mod signer_names;
+mod team;
 pub(crate) mod transfer;
 
 use crate::base::error::{CliError, codes};
@@ -31,6 +32,7 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
         KeyCommand::Explain(args) => explain::explain(args).await,
         KeyCommand::Policy(args) => change::policy(args).await,
         KeyCommand::Signers(args) => change::signers(args).await,
+        KeyCommand::Team(args) => team::run(args).await,
         KeyCommand::Freeze(args) => change::freeze(args).await,
         KeyCommand::Unfreeze(args) => change::unfreeze(args).await,
         KeyCommand::Retire(args) => change::retire(args).await,

@@ -10,8 +10,9 @@ use crate::commands::restore::aliases::{NodeRecoverArgs, recover};
 use crate::operator::node_config::read;
 use crate::operator::signing_history::parse_cluster_id;
 use clap::{Args, Subcommand};
-use interlock_command::config::check_identity;
+use interlock_client::KeptFile;
 use interlock_command::config::location::ConfigKind;
+use interlock_command::config::{check_identity, settings};
 use interlock_command::error::{CommandError, Failure as _};
 use interlock_command::logging::args::ExportArgs;
 use interlock_command::logging::{self, LogFormat};
@@ -22,6 +23,7 @@ use interlock_restore::old_cluster::require_no_test_restore;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use tokio::task::JoinSet;
 
 /// How long a node may take to shut down. systemd kills it three seconds later.
 const END_TIMEOUT: Duration = Duration::from_secs(12);
@@ -129,6 +131,9 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     interlock_node::set_help_pages(include!(concat!(env!("OUT_DIR"), "/help_pages.rs")));
     // On the heap, because this future is large.
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
+    settings::report_running(node.check_in(), [path.as_path()]);
+    let _checking =
+        JoinSet::from_iter([settings::report_start_errors(node.check_in().clone(), path, check_restart)]);
     let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);
     logging::note(args.log_format, &runs);
     notify_ready();
@@ -144,6 +149,11 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     Ok(())
 }
 
+fn check_restart(path: &Path) -> Result<(), String> {
+    let (_, config) = read(path).map_err(|error| error.to_string())?;
+    interlock_node::check_restart(&config).map_err(|error| error.to_string())
+}
+
 /// Makes all checks that a start makes before it opens the data directory. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     as_service_user(path, &read(path)?.1.data_dir, || check_start(path))
@@ -154,7 +164,7 @@ fn check_start(path: &Path) -> Result<String, CliError> {
     if !config.member.is_empty() {
         config.check_members().map_err(|error| file.wrong(error.to_string()))?;
     }
-    let identity = check_identity(path, &config.tls, &[Role::Node])?;
+    let identity = check_identity(path, &config.tls, KeptFile::of_service(&config.data_dir), &[Role::Node])?;
     if identity.name != config.node_id.to_string() {
         let node_id = config.node_id;
         return Err(file.wrong(format!("node_id is {node_id}, but tls.cert belongs to {identity}")).into());

@@ -1,6 +1,7 @@
 //! Arguments of `interlock pki`.
 
 use crate::base::output::OutputFormat;
+use crate::operator::OperatorArgs;
 use clap::{ArgGroup, Args, Subcommand};
 use interlock_core::KeyPattern;
 use std::path::PathBuf;
@@ -22,7 +23,13 @@ pub(crate) enum PkiCommand {
     Issue(PkiIssueArgs),
     /// Replace a certificate by a new one with a new key; the old one stays valid, unless the limit changes
     Renew(PkiRenewArgs),
-    /// Revoke certificates: ca.pem contains the list
+    /// Create a private key on the machine that will use it, and a request for its certificate
+    Request(PkiRequestArgs),
+    /// Give requests to the guard cluster; repeat it to get their certificates
+    Submit(PkiSubmitArgs),
+    /// Sign the submitted requests; with --all, also renew every guard node, signer and agent
+    Sign(PkiSignArgs),
+    /// Revoke certificates, in ca.pem and in the guard cluster
     Revoke(PkiRevokeArgs),
     /// Show certificates: owner, expiry and revocation
     #[command(group(ArgGroup::new("where").required(true).args(["dir", "cert"])))]
@@ -52,6 +59,9 @@ pub(crate) struct PkiIssueArgs {
     /// Limit an operator or viewer to this key; `*` stands for any text. Repeat it for more keys [default: all keys]
     #[arg(long = "key", value_name = "PATTERN")]
     pub(crate) keys: Vec<KeyPattern>,
+    /// Make no key, but sign this file of `pki request`, and write the certificate beside it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) request: Option<PathBuf>,
     /// How long the certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) valid_days: u32,
@@ -98,12 +108,70 @@ pub(crate) struct PkiRevokeArgs {
     /// Revoke the certificate with this serial number, in hex as `pki show` prints it
     #[arg(long, value_name = "HEX")]
     pub(crate) serial: Option<String>,
-    /// Revoke every certificate of an owner that lies in the directory, those before a renewal too: its role
+    /// Revoke every certificate of an owner, those before a renewal too: its role
     #[arg(long, requires = "name")]
     pub(crate) role: Option<String>,
     /// The owner's name; for a node, its id
     #[arg(long, requires = "role", conflicts_with_all = ["cert", "serial"])]
     pub(crate) name: Option<String>,
+    /// Change only ca.pem, and do not contact the guard cluster
+    #[arg(long, conflicts_with = "config")]
+    pub(crate) offline: bool,
+    #[command(flatten)]
+    pub(crate) operator: OperatorArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PkiRequestArgs {
+    /// Where ROLE-NAME.key and ROLE-NAME.csr are created
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    pub(crate) dir: PathBuf,
+    /// What the owner may do: node, signer, operator, viewer or backup
+    #[arg(long)]
+    pub(crate) role: String,
+    /// Name of the owner; for a node, its ID
+    #[arg(long)]
+    pub(crate) name: String,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct PkiSubmitArgs {
+    /// Files of `pki request`: for signers within your keys, or for your own next certificate
+    #[arg(value_name = "FILE", required = true)]
+    pub(crate) files: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) operator: OperatorArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("ca").required(true).args(["dir", "with"])))]
+pub(crate) struct PkiSignArgs {
+    /// Directory of the CA
+    #[arg(long, value_name = "PKI")]
+    pub(crate) dir: Option<PathBuf>,
+    /// Your own CA: this program gets the names as arguments and a request on stdin, and prints the certificate
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "valid_days")]
+    pub(crate) with: Option<PathBuf>,
+    /// Also renew every guard node, signer and agent, and your own certificate. Exit code 3: one is not renewed
+    #[arg(long)]
+    pub(crate) all: bool,
+    /// Renew only the certificates that expire within this time
+    #[arg(long, value_name = "DAYS", requires = "all")]
+    pub(crate) within_days: Option<u32>,
+    /// How long the new certificates are valid
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
+    pub(crate) valid_days: u32,
+    /// How long each process may take to use its new certificate
+    #[arg(long, value_name = "SECONDS", default_value_t = 90, value_parser = clap::value_parser!(u64).range(..=86400))]
+    pub(crate) wait: u64,
+    #[command(flatten)]
+    pub(crate) operator: OperatorArgs,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }

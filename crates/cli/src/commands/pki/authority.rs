@@ -3,13 +3,14 @@
 //! It never overwrites a file, and never leaves a file half written. Only the owner of a key file can read it.
 
 use super::{PkiError, random};
-use crate::base::new_files::{NewFile, create_all, create_directory};
+use crate::base::new_files::{NewFile, create_all, create_directory, replace_all};
 use interlock_document::read_text;
 use interlock_proto::Identity;
-use interlock_tls::{certificates_in, is_issued_by};
+use interlock_tls::{Csr, Trust, certificates_in, facts_of, is_issued_by};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
-    IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, SanType,
+    BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
+    GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints, PublicKeyData, SanType,
+    SubjectPublicKeyInfo,
 };
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
@@ -65,6 +66,37 @@ pub(crate) fn make_certificate(
     identity: &Identity,
     valid_days: u32,
 ) -> Result<(String, String), PkiError> {
+    let key = KeyPair::generate_for(KEY_TYPE)?;
+    Ok((certify(directory, identity, &key, valid_days)?.pem(), key.serialize_pem()))
+}
+
+/// Signs a request for this owner, and records the certificate. Returns it in PEM.
+pub(super) fn sign_request(
+    directory: &Path,
+    csr: &Csr,
+    owner: &Identity,
+    valid_days: u32,
+) -> Result<String, PkiError> {
+    let certificate =
+        certify(directory, owner, &SubjectPublicKeyInfo::from_der(&csr.public_key)?, valid_days)?;
+    let facts = facts_of(certificate.der()).map_err(|error| PkiError::unreadable(directory, error))?;
+    record(directory, owner, &facts.serial, &certificate.pem())?;
+    Ok(certificate.pem())
+}
+
+/// Keeps a certificate whose key is elsewhere, so that it can be revoked by its owner's name.
+pub(super) fn record(directory: &Path, owner: &Identity, serial: &str, pem: &str) -> Result<(), PkiError> {
+    let path = directory.join(format!("{}.{serial}.pem", file_stem(owner)));
+    Ok(replace_all(directory, &[NewFile { path, mode: 0o644, text: pem }])?)
+}
+
+/// The serial number follows from the public key. So a key whose certificate is revoked never gets a valid one.
+fn certify(
+    directory: &Path,
+    identity: &Identity,
+    key: &impl PublicKeyData,
+    valid_days: u32,
+) -> Result<Certificate, PkiError> {
     let issuer = read_authority(directory)?;
     let mut parameters = CertificateParams::new(vec![identity.dns_name()])?;
     for uri in identity.uri_names() {
@@ -75,9 +107,13 @@ pub(crate) fn make_certificate(
     parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     parameters.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
-    let key = KeyPair::generate_for(KEY_TYPE)?;
-    let certificate = parameters.signed_by(&key, &issuer)?;
-    Ok((certificate.pem(), key.serialize_pem()))
+    Ok(parameters.signed_by(key, &issuer)?)
+}
+
+/// The CA in this directory, with its list.
+pub(super) fn read_trust(directory: &Path) -> Result<Trust, PkiError> {
+    let path = directory.join("ca.pem");
+    Trust::parse(&path, read_file(&path)?.as_bytes(), &[]).map_err(|error| PkiError::unreadable(&path, error))
 }
 
 fn set_subject_and_time(parameters: &mut CertificateParams, common_name: &str, valid_days: u32) {

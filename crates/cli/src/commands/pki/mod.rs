@@ -2,14 +2,20 @@
 
 pub(crate) mod args;
 mod authority;
+mod publish;
 mod renew;
+mod request;
+mod revoke;
 mod show;
+mod sign;
 
 pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_authority, read_file};
+pub(crate) use publish::{Issuing, record_own};
 pub(crate) use renew::{issue_to, issued, renew_all, revoke_serials};
 
 use crate::base::error::{CliError, PkiError};
 use crate::base::output::{self, OutputFormat};
+use crate::operator::wrong_option;
 use args::{PkiCommand, PkiIssueArgs};
 use interlock_core::KeyPattern;
 use interlock_core::text::word;
@@ -23,7 +29,7 @@ const DAY_SECONDS: i64 = 24 * 60 * 60;
 /// The JSON answer about the certificate of a CA or an owner, as it is on the disk now. People read the notes on stderr
 /// instead. Programs rely on the JSON names. It contains the path of the private key, but never the key.
 #[derive(Debug, Serialize)]
-struct MadeView {
+pub(crate) struct MadeView {
     /// Whether the certificate is new. False if a renewal was not due.
     made: bool,
     certificate: String,
@@ -64,12 +70,22 @@ impl MadeView {
     }
 }
 
-pub(crate) fn run(command: &PkiCommand) -> Result<(), CliError> {
+pub(crate) async fn run(command: &PkiCommand) -> Result<(), CliError> {
     match command {
         PkiCommand::Init { dir, valid_days, output } => init(dir, *valid_days, *output),
-        PkiCommand::Issue(args) => issue(args),
-        PkiCommand::Renew(args) => renew::renew(args),
-        PkiCommand::Revoke(args) => renew::revoke(args),
+        PkiCommand::Issue(args) => {
+            let owner = parse_identity(&args.role, &args.name)?;
+            make(&args.dir, &owner, args.output, || issue(args, owner.clone())).await
+        }
+        PkiCommand::Renew(args) => {
+            let (role, name) = (args.role.as_deref(), args.name.as_deref());
+            let owner = parse_identity(role.unwrap_or_default(), name.unwrap_or_default())?;
+            make(&args.dir, &owner, args.output, || renew::renew(args, &owner)).await
+        }
+        PkiCommand::Request(args) => request::request(args),
+        PkiCommand::Submit(args) => request::submit(args).await,
+        PkiCommand::Sign(args) => sign::run(args).await,
+        PkiCommand::Revoke(args) => revoke::run(args).await,
         PkiCommand::Show { dir, cert, output } => show::show(dir.as_deref(), cert.as_deref(), *output),
     }
 }
@@ -83,15 +99,41 @@ fn init(dir: &Path, valid_days: u32, format: OutputFormat) -> Result<(), CliErro
     output::show(format, &MadeView::read(&certificate)?, |_| String::new())
 }
 
-fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
-    let identity = with_limit(parse_identity(&args.role, &args.name)?, &args.keys)?;
-    let certificate = issue_certificate(&args.dir, &identity, args.valid_days)?;
+async fn make(
+    directory: &Path,
+    owner: &Identity,
+    format: OutputFormat,
+    certify: impl FnOnce() -> Result<MadeView, CliError>,
+) -> Result<(), CliError> {
+    let issuing = Issuing::begin(directory, Some(owner)).await;
+    let view = certify()?;
+    output::show(format, &view, |_| String::new())?;
+    issuing.finish(&[view]).await
+}
+
+fn issue(args: &PkiIssueArgs, owner: Identity) -> Result<MadeView, CliError> {
+    let identity = with_limit(owner, &args.keys)?;
+    let certificate = match &args.request {
+        Some(path) => {
+            let csr = request::read_csr(path)?;
+            if file_stem(&csr.owner) != file_stem(&identity) {
+                let problem =
+                    format!("{} is the request of {}, not of {identity}", path.display(), csr.owner);
+                return Err(wrong_option("--request", problem));
+            }
+            request::write_beside(
+                path,
+                &authority::sign_request(&args.dir, &csr, &identity, args.valid_days)?,
+            )?
+        }
+        None => issue_certificate(&args.dir, &identity, args.valid_days)?,
+    };
     output::note(&format!("created {} for {}", certificate.display(), describe(&identity)));
 
     // An operator may have deleted the owner's files, but not the certificates from before a renewal.
     let revoked = renew::revoke_other_limits(&args.dir, &identity)?;
     note_other_roles(&args.dir, &identity)?;
-    output::show(args.output, &MadeView { revoked, ..MadeView::read(&certificate)? }, |_| String::new())
+    Ok(MadeView { revoked, ..MadeView::read(&certificate)? })
 }
 
 /// One person can need two roles, such as a viewer for a browser. So a new role replaces no other one.

@@ -32,27 +32,31 @@ pub(crate) struct RevokedView {
     revoked: Vec<String>,
     /// Serial numbers that were already on the list.
     already: Vec<String>,
-    /// The file with the list. Copy it to every machine.
+    /// The file with the list.
     list: String,
+    /// The log of the guard cluster has the list. Otherwise, copy that file.
+    pub(super) in_force: bool,
 }
 
 impl RevokedView {
-    fn next_step(&self) -> String {
+    pub(super) fn next_step(&self) -> String {
         match self.revoked.len() {
-            0 => "already revoked: nothing changed".to_owned(),
+            0 if self.in_force => "already revoked: the guard cluster has the revocation".to_owned(),
+            count if self.in_force => {
+                format!("revoked {count} certificate(s): each process refuses them within seconds")
+            }
+            0 => format!("already revoked in {}: nothing changed", self.list),
             count => format!(
-                "revoked {count} certificate(s), which work until you copy {} to every node, signer and agent: they load it \
-                 within seconds and close connections with these certificates",
+                "revoked {count} certificate(s), which can work until you copy {} to a guard node; with release 0.4.0, \
+                 copy it to every node, signer and agent",
                 self.list
             ),
         }
     }
 }
 
-pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
-    let (role, name) = (args.role.as_deref().unwrap_or_default(), args.name.as_deref().unwrap_or_default());
-    let identity = parse_identity(role, name)?;
-    let view = renew_one(args, &identity)?;
+pub(super) fn renew(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliError> {
+    let view = renew_one(args, identity)?;
     if let Some(kept) = &view.replaced {
         output::note(&format!(
             "created {} for {}; install it with its key in place of the old files; no restart is necessary",
@@ -62,12 +66,12 @@ pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
         let validity = if view.revoked.is_empty() { "; a renewal does not revoke it" } else { "" };
         output::note(&format!("the old certificate is now {kept}{validity}"));
     }
-    output::show(args.output, &view, |_| String::new())
+    Ok(view)
 }
 
 /// The result of `pki renew --all`.
 pub(crate) struct Renewals {
-    views: Vec<MadeView>,
+    pub(crate) views: Vec<MadeView>,
     /// The file stems of the owners that are not revoked.
     pub(crate) valid: Vec<String>,
 }
@@ -132,14 +136,22 @@ fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliEr
     let old = MadeView::read(&path)?;
 
     // A limit that cannot be read must not become a certificate for all keys.
-    let old_owner = first_facts(&path)?.owner.map_err(|error| PkiError::unreadable(&path, error))?;
+    let mut old_owner = first_facts(&path)?.owner.map_err(|error| PkiError::unreadable(&path, error))?;
+    let is_old_revoked = is_revoked(dir, &old.serial)?;
+    if is_old_revoked {
+        // Another copy of the CA may have given the owner a new limit.
+        match valid_for_name(dir, identity)?.into_iter().find(|(other, _)| other.role == identity.role) {
+            Some((valid, _)) => old_owner = valid,
+            None => output::note(&format!("{identity} is revoked: the new certificate gives access again")),
+        }
+    }
     let owner = with_limit(Identity { keys: old_owner.keys.clone(), ..identity.clone() }, &args.keys)?;
 
     let left = (old.expires_at - OffsetDateTime::now_utc().unix_timestamp()).div_euclid(DAY_SECONDS);
     if let Some(within) = args.within_days
         && left > i64::from(within)
         && limit_of(&owner) == limit_of(&old_owner)
-        && !is_revoked(dir, &old.serial)?
+        && !is_old_revoked
     {
         output::note(&format!("{} is valid for {left} more days: nothing changed", path.display()));
         return Ok(MadeView { made: false, ..old });
@@ -207,7 +219,7 @@ pub(super) fn valid_for_name(
     Ok(valid)
 }
 
-/// Whether the CA in this directory has revoked a certificate. If so, `--within-days` does not prevent its renewal.
+/// Whether the CA in this directory has revoked a certificate.
 fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
     Ok(revoked_of(&directory.join("ca.pem"))?.contains(serial))
 }
@@ -235,12 +247,6 @@ pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, Option<String>)>
     Ok(all.map(|(owner, serial)| (owner, (!revoked.contains(&serial)).then_some(serial))).collect())
 }
 
-pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
-    let view = revoke_serials(&args.dir, &serials_to_revoke(args)?)?;
-    output::note(&view.next_step());
-    output::show(args.output, &view, |_| String::new())
-}
-
 pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Result<RevokedView, CliError> {
     let path = directory.join("ca.pem");
     let bundle = read_file(&path)?;
@@ -256,6 +262,7 @@ pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Re
         revoked: serials.difference(&known).cloned().collect(),
         already: serials.intersection(&known).cloned().collect(),
         list: path.display().to_string(),
+        in_force: false,
     };
     if view.revoked.is_empty() {
         return Ok(view);
@@ -267,7 +274,7 @@ pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Re
     Ok(view)
 }
 
-fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {
+pub(super) fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {
     if let Some(path) = &args.cert {
         let found = first_facts(path)?;
         if found.is_authority {

@@ -131,7 +131,8 @@ fn signer_beside(operator: &Path) -> Result<Option<String>, CliError> {
     let (file, config) = ConfigFile::read::<SignerConfig>(&path)?;
     let tls = config.tls.relative_to(file.directory());
     require_tls(&file, &tls)?;
-    Ok(Some(check_identity(&path, &tls, &[Role::Signer])?.name))
+    let kept = interlock_client::KeptFile::of_service(&file.directory().join(&config.state_dir));
+    Ok(Some(check_identity(&path, &tls, kept, &[Role::Signer])?.name))
 }
 
 impl StatusView {

@@ -58,7 +58,7 @@ stop() {
 # copy HOST SERVICE DIRECTORY: `tar` ends with 1 if a file changes, as in a rehearsal.
 copy() {
     seconds=900
-    on "$1" "! test -e $3 || tar -czf - --warning=none -C $3 --exclude=./audit --exclude=./noise.key . || test \$? = 1" >"$run/$2@$1.tgz"
+    on "$1" "! test -e $3 || tar -czf - --warning=none -C $3 --exclude=./audit --exclude=./noise.key --exclude=./certificates --exclude=./certificates.tmp . || test \$? = 1" >"$run/$2@$1.tgz"
     mkdir "$run/$2@$1.part"
     [ ! -s "$run/$2@$1.tgz" ] || tar -xzf - --no-same-owner -C "$run/$2@$1.part" <"$run/$2@$1.tgz"
     mv "$run/$2@$1.part" "$run/$2@$1"

@@ -42,7 +42,11 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     let tls = operator_config(&operator)?.1.tls;
     let (ca, own_ca) = (check_authority(authority, &tls)?, tls.ca.clone());
     let (Backup { label, state }, running) = read_state(&args.one, &operator).await?;
-    let checked = check_revocations(&label.roster, &TlsFiles { ca: ca.clone(), ..tls })?;
+    let checked = check_revocations(&label.roster, &state, &TlsFiles { ca: ca.clone(), ..tls })?;
+    crate::commands::pki::record_own(
+        authority,
+        state.book().fleet().certificates.values().map(|it| it.pem.as_str()),
+    )?;
     if checked == RevocationCheck::Unknown {
         output::note(&checked.to_string());
     }

@@ -8,6 +8,8 @@ pub(super) struct PlacementView {
     pub(super) primary: Option<String>,
     /// An operator has moved the lease away from the primary.
     primary_suspended: bool,
+    /// The name that the patterns of teams match. Null: the key's own.
+    team_name: Option<String>,
     /// Why the lease stays, or when it moves. Null: the key is shared, or this is a list of keys.
     plan: Option<String>,
     /// The ready standbys, the best one first, and then the others. Null: as for `plan`.
@@ -32,6 +34,7 @@ impl PlacementView {
         let mut view = Self {
             primary: key.primary.clone(),
             primary_suspended: key.primary_suspended,
+            team_name: key.team_name.clone(),
             plan: None,
             ranking: None,
         };
@@ -44,6 +47,9 @@ impl PlacementView {
 
     pub(super) fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
+        if let Some(name) = &self.team_name {
+            lines.push(("team of", name.clone()));
+        }
         if let Some(primary) = &self.primary {
             let note =
                 if self.primary_suspended { " (suspended: an operator moved the lease away)" } else { "" };

@@ -50,7 +50,7 @@ fn the_json_keeps_its_names() {
     });
     // More fields would exceed the recursion limit of the macro.
     expected["primary_suspended"] = false.into();
-    for field in ["primary", "plan", "ranking"] {
+    for field in ["primary", "plan", "ranking", "team_name"] {
         expected[field] = serde_json::Value::Null;
     }
     assert_eq!(json, expected);

@@ -13,12 +13,12 @@ const SETTINGS: &str = "--kind --lock-rule --protocol --shared --step";
 /// Options whose path is read.
 const INPUTS: &str = "--agent --authority --backup --cert --claims --code-file --comet-home --cometbft-state --config \
     --data-dir --eip3076 --file --from --genesis --home --key-file --keys-file --keystores --network-config \
-    --node --node-config --operator --passphrase-file --public-keys --scenario --share --signer --signer-cert \
-    --signer-key --standby-cert --standby-key --state --tmkms-state --validator --watermark";
+    --node --node-config --operator --passphrase-file --public-keys --request --scenario --share --signer \
+    --signer-cert --signer-key --standby-cert --standby-key --state --tmkms-state --validator --watermark";
 /// All commands share the code of these options, so one command for each choice is enough.
 const SHARED: &str = "--log-format --output";
 /// Outputs that need no line in `commands.txt`.
-const EXEMPT: [&str; 7] = [
+const EXEMPT: [&str; 8] = [
     // Only people read these.
     "--output table",
     "--log-format text",
@@ -29,6 +29,8 @@ const EXEMPT: [&str; 7] = [
     // Only Interlock reads a backup.
     "backup save --dir",
     "backup save --out",
+    // It writes certificates as `pki issue --request` does.
+    "pki sign --dir",
 ];
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

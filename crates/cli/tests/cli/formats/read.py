@@ -141,6 +141,7 @@ def read_traces(path: Path) -> None:
 def read_pem(path: Path) -> None:
     commands = {
         "CERTIFICATE": ["x509"],
+        "CERTIFICATE REQUEST": ["req"],
         "X509 CRL": ["crl"],
         "PRIVATE KEY": ["pkey"],
         "ENCRYPTED PRIVATE KEY": ["pkey", "-passin", "file:secret"],
@@ -186,11 +187,13 @@ def read_git_ignore(path: Path) -> None:
 
 READERS: dict[str, Reader] = {
     "#!/bin/sh": read_script,
+    "homes": read_machines,
     "machines": read_machines,
     ".1": program("groff", "-man", "-Kutf8", "-Tutf8", "-z", "-ww", "-Wbreak"),
     ".base64": lambda path: base64.b64decode(read_text(path).strip(), validate=True),
     ".bash": program("bash", "-n"),
     ".cometbft": json_with(record({"height": DECIMAL, "round": INTEGER, "step": INTEGER})),
+    ".csr": read_pem,
     ".csv": read_csv,
     ".eip3076": json_with(record({"metadata": METADATA, "data": list_of(HISTORY)})),
     ".elv": read_elvish,

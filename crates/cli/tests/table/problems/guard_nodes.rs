@@ -61,13 +61,23 @@ fn an_operator_installs_wrong_files() {
     let revocations = world.files.data_dir(1).join("revocations");
     let before = std::fs::read(&revocations).unwrap();
 
+    world.nodes.clear();
+    let data = world.files.data_dir(1);
+    run_to_end(Command::new("cp").arg("-a").arg(&data).arg(data.with_extension("old"))).unwrap();
     world.files.certificate("viewer", "eyes").unwrap();
-    world.must("pki revoke --dir pki --role viewer --name eyes");
-    world.nodes.get_mut(&1).unwrap().hang_up().unwrap();
+    world.must("pki revoke --dir pki --role viewer --name eyes --offline");
+    world.start_nodes();
     until("the stored revocation", || std::fs::read(&revocations).unwrap() != before);
     world.raises(&[Problem::RevocationsMissing], |world| {
+        // Release 0.4.0 keeps only the serial numbers, and a node of it can have those of a newer file.
+        world.nodes.clear();
         world.files.write("pki/ca.pem", &first_ca).unwrap();
-        world.restart_nodes();
+        drop(std::fs::remove_file(world.files.operator_config().with_added_extension("revoked")));
+        let newer = std::fs::read(&revocations).unwrap();
+        std::fs::remove_dir_all(&data).unwrap();
+        std::fs::rename(data.with_extension("old"), &data).unwrap();
+        std::fs::write(&revocations, newer).unwrap();
+        world.start_nodes();
     });
 
     world.raises(&[Problem::CertificateFilesWrong], |world| {

@@ -5,6 +5,7 @@
 
 mod chain_node;
 mod clocks;
+mod fleet;
 mod guard_nodes;
 mod keys;
 mod signers;

@@ -7,6 +7,7 @@ use crate::placement::{View, is_running};
 use crate::sessions::witnessed::{chain_facts, validator_facts};
 use crate::sessions::{Session, of_signer};
 use interlock_core::announcement::Announcements;
+use interlock_core::fleet::{Process, StopGrant};
 use interlock_core::{Holder, KeyId, KeyRecord, Position, Protocol, SignerId};
 use interlock_health::incident::Open;
 use interlock_health::{
@@ -24,6 +25,8 @@ pub(crate) struct KeyLook<'a> {
     viewpoint: Viewpoint,
     open: Arc<Open>,
     announcements: Announcements,
+    /// A planned stop is announced work too.
+    grants: BTreeMap<Process, StopGrant>,
     now_ms: u64,
     of_leader: BTreeMap<KeyId, Vec<Problem>>,
 }
@@ -35,7 +38,8 @@ impl<'a> KeyLook<'a> {
         let open = monitor.alarms.known();
         // Without a clock, no announcement is in force.
         let now_ms = unix_ms().unwrap_or(u64::MAX);
-        Self { monitor, viewpoint, open, announcements, now_ms, of_leader: BTreeMap::new() }
+        let grants = monitor.cluster.state.read(|applied| applied.state.book().fleet().grants.clone());
+        Self { monitor, viewpoint, open, announcements, grants, now_ms, of_leader: BTreeMap::new() }
     }
 
     /// The problems that only the failure detector finds.
@@ -59,7 +63,11 @@ impl<'a> KeyLook<'a> {
     }
 
     fn with_announcement<'b>(&self, signer: SignerFacts<'b>) -> SignerFacts<'b> {
-        SignerFacts { is_announced: self.announcements.covers_signer(signer.name, self.now_ms), ..signer }
+        let may_stop = self.grants.contains_key(&Process::Signer(signer.name.clone()));
+        SignerFacts {
+            is_announced: may_stop || self.announcements.covers_signer(signer.name, self.now_ms),
+            ..signer
+        }
     }
 
     /// For the status page, which shows the same on each node.

@@ -27,12 +27,12 @@ use crate::sessions::witnessed::{Witnesses, follow_approvals};
 use interlock_core::KeyId;
 use interlock_health::{
     Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
-    Problem, Source, SpaceTrend, Subject, Viewpoint, assess_cluster, assess_node, assess_rules,
-    assess_signer, assess_upkeep, link_causes, urgency,
+    Problem, Source, SpaceTrend, Subject, Viewpoint, assess_cluster, assess_node, assess_receivers,
+    assess_rules, assess_signer, assess_upkeep, link_causes, urgency,
 };
 use interlock_host::Mutex;
 use interlock_store::RevocationFile;
-use interlock_tls::{Expiry, Of, TlsMaterial, unix_seconds};
+use interlock_tls::{CheckIn, Expiry, Of, TlsMaterial, unix_seconds};
 use openraft::async_runtime::WatchReceiver as _;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -58,6 +58,8 @@ pub(crate) struct Monitor {
     pub(crate) witnesses: Arc<Witnesses>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) tls: TlsMaterial,
+    /// What this node reports about itself.
+    pub(crate) check_in: CheckIn,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) trusted: watch::Receiver<bool>,
     pub(crate) disk: Arc<DiskProbe>,
@@ -113,6 +115,7 @@ impl Monitor {
             [raft.cluster_committed, raft.last_applied].map(|at| at.map_or(0, |at| at.index));
         let (tls, now) = (self.tls.status(), Instant::now());
         let (undelivered, why) = self.metrics.webhook.alarms.read(now);
+        let report = self.check_in.report().unwrap_or_default();
         NodeFacts {
             id: self.cluster.local.node_id,
             consensus_error: raft.running_state.err().map(|error| error.to_string()),
@@ -131,7 +134,8 @@ impl Monitor {
                 .into_iter()
                 .flat_map(|it| it.missing_serials)
                 .collect(),
-            certificate_error: tls.problem,
+            certificate_error: report.certificate_error,
+            start_error: report.start_error,
             webhook_error: (undelivered > 0).then_some(why),
             receiver_error: self.metrics.webhook.receivers.error(),
         }
@@ -176,6 +180,9 @@ impl Monitor {
         }
         sites.retain(|_, region| !region.is_empty() && *region != self.region);
         others.extend(signers.iter().flat_map(assess_signer));
+        others.extend(processes::start_problems(self));
+        let answering = cluster.members.iter().filter(|member| member.answers()).map(|member| member.id);
+        others.extend(assess_receivers(&self.sessions.check_ins.receivers(answering)));
         others.extend(assess_rules(self.cluster.state.read(|applied| applied.state.rule_version())));
         others.extend(
             self.cluster
@@ -186,6 +193,7 @@ impl Monitor {
         others.extend(self.findings.slow_parts.lock().problems(now));
         self.explain_announced(&mut others);
         let mut found = keys.problems(others, &mut looks.first_seen, now);
+        processes::explain_absence(self, &mut found);
         link_causes(&mut found, &sites);
         let is_lasting =
             |it: &&Problem| it.lasted >= Some(SHARED_AFTER) && own.iter().any(|own| own.id() == it.id());

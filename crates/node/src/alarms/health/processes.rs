@@ -1,9 +1,10 @@
 //! The facts about signer processes, apart from their single keys.
 
 use super::{KEYS_AT_ONCE, Monitor, certificate};
+use crate::sessions::check_ins::Reported;
 use crate::sessions::{Table, of_signer, side_by_side};
 use interlock_core::{Holder, KeyId, State};
-use interlock_health::ProcessFacts;
+use interlock_health::{Kind, Problem, ProcessFacts, Subject, assess_start};
 use interlock_proto::{Identity, Role};
 use interlock_tls::{Expiry, Of, unix_seconds};
 use std::time::{Duration, Instant, SystemTime};
@@ -43,6 +44,28 @@ pub(super) async fn facts(monitor: &Monitor) -> Vec<ProcessFacts> {
         all.push(facts);
     }
     all
+}
+
+/// What signers and agents report about their next start. Guard nodes tell each other their problems.
+pub(super) fn start_problems(monitor: &Monitor) -> Vec<Problem> {
+    let signers = monitor.sessions.check_ins.recent().into_iter().filter(|it| it.owner.role == Role::Signer);
+    let problem = |Reported { owner, report, .. }| {
+        let signer = Subject::Signer(owner.name.parse().ok()?);
+        assess_start(&signer, report.certificate_error.as_deref(), report.start_error.as_deref())
+    };
+    signers.filter_map(problem).collect()
+}
+
+/// The usual cause of a missing signer whose certificate has expired is that certificate.
+pub(super) fn explain_absence(monitor: &Monitor, problems: &mut [Problem]) {
+    let now = unix_seconds(SystemTime::now());
+    for problem in problems.iter_mut().filter(|problem| problem.kind == Kind::SignerDisconnected) {
+        let Subject::Signer(name) = &problem.subject else { continue };
+        let Ok(owner) = Identity::new(name.as_str(), Role::Signer) else { continue };
+        if monitor.admission.certificates.lock().get(&owner).is_some_and(|last| last.until < now) {
+            problem.text += "; its last certificate has expired";
+        }
+    }
 }
 
 fn of_process(

@@ -1,5 +1,5 @@
-//! Sends alarms and other important changes to a webhook, for operators without Prometheus. The leader sends them. Each
-//! receiver has its own task.
+//! Sends alarms and other important changes to a webhook, for operators without Prometheus. The leader sends them, or
+//! a follower if the leader lacks that receiver. Each receiver has its own task.
 //!
 //! `halts`, `news`, `unsent` and `message` select the messages. `queue` orders them, and `deliver` sends them.
 //! `test_post` sends a test. Nothing else may wait for the webhook. A slow, wrong or missing receiver costs this node
@@ -26,7 +26,7 @@ use crate::sessions::KEYS_AT_ONCE;
 use halts::Halts;
 use interlock_core::{AuditChain, KeyId, Verdict};
 use interlock_health::Severity;
-use interlock_health::incident::{Change, Notice, Notifier, Style};
+use interlock_health::incident::{Change, Notice, Notifier, Open, Style};
 use interlock_store::{Applied, AppliedEntry};
 use link::Link;
 use message::{Message, Post, PostsInFlight};
@@ -78,6 +78,8 @@ struct AlarmPoster {
     /// For the leadership after this number of step-downs.
     notifier: Option<(u64, Notifier)>,
     leaderless: Notifier,
+    /// While the leader lacks this receiver.
+    stand_in: Option<Notifier>,
     posts_in_flight: PostsInFlight,
     halts: Halts,
     /// The audit chain after the last entry that was processed.
@@ -108,6 +110,7 @@ impl AlarmPoster {
             settings: settings.clone(),
             notifier: None,
             leaderless,
+            stand_in: None,
             posts_in_flight: PostsInFlight::default(),
             halts: Halts::default(),
             chain: None,
@@ -195,12 +198,15 @@ impl AlarmPoster {
             let news = self.settings.as_audience(|audience| self.leaderless.tick(&open, audience, now));
             self.send(Post { messages: self.messages(news), ..self.new_post() });
         }
-        if !self.cluster.raft.is_leader() {
-            self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
-            return;
-        }
-
-        let messages = self.alarm_messages(now);
+        let messages = if self.cluster.raft.is_leader() {
+            self.stand_in = None;
+            self.alarm_messages(now)
+        } else if self.alarms.stands_in(self.receiver) {
+            self.messages_for_leader(now)
+        } else {
+            self.stand_in = None;
+            return self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
+        };
         self.add_messages(messages);
         if self.posts.capacity() == 0 {
             return tracing::warn!("webhook too slow: {POSTS_MAX} posts wait");
@@ -228,6 +234,17 @@ impl AlarmPoster {
         if news.is_empty() && self.unsent.is_empty() && self.posts_in_flight.is_empty() {
             alarms.with_incidents(|incidents| incidents.set_delivered(self.receiver, &open));
         }
+        self.messages(news)
+    }
+
+    /// The receiver may have got none of the open alarms.
+    fn messages_for_leader(&mut self, now: Instant) -> Vec<Message> {
+        let open = self.alarms.known();
+        let news = self.settings.as_audience(|audience| {
+            let notifier =
+                self.stand_in.get_or_insert_with(|| Notifier::new(&Open::default(), audience, now));
+            notifier.tick(&open, audience, now)
+        });
         self.messages(news)
     }
 

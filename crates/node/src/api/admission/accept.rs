@@ -146,7 +146,11 @@ impl Acceptor {
         let Some(slots) = account.connect() else { return Ok(None) };
         // HTTP/1.1 has no preface. There the server's own timeout applies.
         let preface_wait = (self.speaks == Speaks::Http2).then(|| (Box::pin(sleep(patience)), PREFACE_BYTES));
-        let watch = Accepted { info: CallerInfo { owner, account }, preface_wait, _slots: slots };
+        let watch = Accepted {
+            info: CallerInfo { owner, address: from.ip().to_canonical(), account },
+            preface_wait,
+            _slots: slots,
+        };
         Ok(Some(Watched { stream, watch }))
     }
 }

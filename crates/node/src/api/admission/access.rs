@@ -38,12 +38,13 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 66] = [
+pub(crate) const METHODS: [Method; 74] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
     method("/interlock.raft.v1.Raft/Append", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/AppendStream", NODE, Kind::Stream),
+    method("/interlock.raft.v1.Raft/CheckIn", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/CompareChain", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/EventPage", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/InstallSnapshot", NODE, Kind::Stream),
@@ -55,6 +56,12 @@ pub(crate) const METHODS: [Method; 66] = [
     method("/interlock.raft.v1.Raft/TransferLeader", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/Trial", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/Vote", NODE, Kind::Plain),
+    method("/interlock.v1.Fleet/AskStop", CHANGE, Kind::Plain),
+    method("/interlock.v1.Fleet/CheckIn", CLIENT, Kind::Plain),
+    method("/interlock.v1.Fleet/DeliverCertificate", CHANGE, Kind::Plain),
+    method("/interlock.v1.Fleet/ListFleet", READ, Kind::Large),
+    method("/interlock.v1.Fleet/Revoke", CHANGE, Kind::Plain),
+    method("/interlock.v1.Fleet/SubmitRequest", TRAIL, Kind::Plain),
     method("/interlock.v1.Guard/Acquire", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Approve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/ApproveBatch", SIGNER, Kind::Plain),
@@ -101,6 +108,7 @@ pub(crate) const METHODS: [Method; 66] = [
     method("/interlock.v1.Operator/SetPolicy", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/SetPrimary", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/SetSigners", CHANGE, Kind::Plain),
+    method("/interlock.v1.Operator/SetTeam", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/ShowKey", READ, Kind::Plain),
     method("/interlock.v1.Operator/TestWebhook", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/UnfreezeKey", CHANGE, Kind::Plain),

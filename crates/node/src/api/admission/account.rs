@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub(crate) struct CallerInfo {
     /// Read from the certificate that TLS has verified.
     pub(crate) owner: Result<Identity, OwnerError>,
+    pub(crate) address: std::net::IpAddr,
     pub(super) account: Arc<Account>,
 }
 
@@ -185,7 +186,7 @@ mod tests {
         /// What a connection of this owner would have.
         pub(crate) fn of(owner: Identity) -> Self {
             let account = Accounts::new(Limits::default(), Arc::default()).of(Some(&owner));
-            Self { owner: Ok(owner), account }
+            Self { owner: Ok(owner), address: [127, 0, 0, 1].into(), account }
         }
     }
 

@@ -9,9 +9,6 @@ use interlock_planner::lease::{Facts, Flaw, Memory, Standby, needs_force, plan, 
 use interlock_proto::v1;
 use tonic::Status;
 
-/// If a signer serves other keys but not this one, this many of them are named.
-const OTHER_KEYS_NAMED: usize = 3;
-
 /// The new holder: the requested signer, or else the best standby. With `force`, any connected signer of the
 /// key qualifies, unless the holder of an identity lease would be stopped for it.
 pub(super) fn choose(
@@ -228,7 +225,7 @@ impl Choice<'_> {
         let serving =
             open().filter_map(|(_, session)| session.keys.get(&self.key).map(|health| (session, health)));
         match serving.max_by_key(|(session, _)| session.heard_at) {
-            None => format!("{signer} is connected, but not with this key{}", other_keys(open())),
+            None => format!("{signer} is connected, but not with this key: check its key file"),
             Some((session, health)) => {
                 format!("{signer} is connected with {key}, {}", self.trouble(session, health))
             }
@@ -261,18 +258,5 @@ impl Choice<'_> {
             ),
             None => "and healthy".to_owned(),
         }
-    }
-}
-
-fn other_keys<'a>(open: impl Iterator<Item = (&'a Holder, &'a Session)>) -> String {
-    let mut keys: Vec<String> =
-        open.flat_map(|(_, session)| session.keys.keys()).map(ToString::to_string).collect();
-    keys.dedup();
-    let more = keys.len().saturating_sub(OTHER_KEYS_NAMED);
-    keys.truncate(OTHER_KEYS_NAMED);
-    match (keys.is_empty(), more) {
-        (true, _) => String::new(),
-        (false, 0) => format!("; it has {}: check its key file", keys.join(", ")),
-        (false, more) => format!("; it has {} and {more} more: check its key file", keys.join(", ")),
     }
 }

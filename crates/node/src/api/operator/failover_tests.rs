@@ -32,6 +32,7 @@ fn record(state: KeyState) -> KeyRecord {
         freezes_by_default: false,
         explained_height: None,
         freeze_note: None,
+        team_name: None,
         primary: None,
     }
 }

@@ -78,6 +78,14 @@ impl KeyChange for v1::SetPrimaryRequest {
     }
 }
 
+impl KeyChange for v1::SetTeamRequest {
+    fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
+        let team_name = KeyName::parse(&self.team_name).map_err(invalid)?;
+        let (expected_version, reason) = (self.expected_version, reason(who, &self.reason)?);
+        command(cluster, &self.key_id, Action::SetTeam { expected_version, team_name, reason })
+    }
+}
+
 impl KeyChange for v1::ImportClaimRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
         let claim = claim_from_wire(self.claim.as_ref())?;

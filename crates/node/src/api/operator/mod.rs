@@ -311,6 +311,12 @@ impl Operator for OperatorService {
         self.change(request).await
     }
 
+    async fn set_team(&self, request: Request<v1::SetTeamRequest>) -> Reply<v1::ChangeResponse> {
+        let command = request.get_ref().parse(&caller(&request, CHANGE)?, self.shared.local.cluster)?;
+        crate::api::fleet::confirm_fleet(&self.shared).await?;
+        self.propose(command).await
+    }
+
     async fn import_claim(&self, request: Request<v1::ImportClaimRequest>) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }

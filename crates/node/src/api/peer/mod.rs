@@ -180,6 +180,14 @@ impl Raft for PeerService {
         Ok(Response::new(proto::ChainAnswer { chain, presence, disk_error, problems, region }))
     }
 
+    async fn check_in(&self, request: Request<proto::CheckInQuestion>) -> Reply<proto::CheckInAnswer> {
+        let (peer, question) = (calling_node(&request)?, request.get_ref());
+        self.shared.peers.check(peer, question.sender.as_ref())?;
+        crate::api::fleet::answer_peer(&self.shared, peer, question.request.as_deref())
+            .await
+            .map(Response::new)
+    }
+
     async fn event_page(&self, request: Request<proto::EventPageRequest>) -> Reply<proto::EventPageResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let page = match request.get_ref().index {

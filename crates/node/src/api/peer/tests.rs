@@ -171,6 +171,10 @@ impl Raft for FakePeer {
         Ok(Response::new(proto::SnapshotResponse { vote: Some(proto::Vote::default()), presence }))
     }
 
+    async fn check_in(&self, _: Request<proto::CheckInQuestion>) -> Answer<proto::CheckInAnswer> {
+        Err(Status::unimplemented("as in release 0.4.0"))
+    }
+
     async fn introduce(&self, _: Request<proto::IntroduceRequest>) -> Answer<proto::IntroduceResponse> {
         Ok(Response::new(proto::IntroduceResponse {
             presence: self.presence(Call::Introduce)?,

@@ -14,6 +14,7 @@ use crate::consensus::cluster::Cluster;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
 use interlock_proto::{Identity, Role, v1};
+use interlock_tls::Vouched;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use targets::Target;
@@ -45,6 +46,21 @@ pub(super) async fn admit<T: Targets>(
     }
 }
 
+/// Fails if a team asks for the certificate of a signer that serves another team. The CA checks only the names.
+pub(super) async fn may_request(cluster: &Arc<Cluster>, request: &Vouched) -> Result<(), Status> {
+    let Vouched { asker, owner, .. } = request;
+    if !asker.is_limited() || owner.role != Role::Signer {
+        return Ok(());
+    }
+    match Team::read(cluster, asker, &[])
+        .await
+        .objection(&Target::Signer { name: &owner.name, is_undo: true })
+    {
+        Some(why) => Err(beyond_limit(asker, &why)),
+        None => Ok(()),
+    }
+}
+
 /// The state of automatic failover, without the signers of other teams.
 pub(super) async fn automation(cluster: &Arc<Cluster>, who: &Identity) -> v1::Automation {
     let mut automation = cluster.automation();
@@ -72,6 +88,8 @@ pub(crate) struct Team {
     who: Identity,
     cluster: Arc<Cluster>,
     pub(crate) keys: BTreeSet<KeyId>,
+    /// The keys that have passed to a team by another name, and whether that is this team.
+    passed: BTreeMap<String, bool>,
     signers: BTreeMap<SignerId, SignerUse>,
     /// Only those that the request names.
     foreign_public_keys: BTreeSet<Vec<u8>>,
@@ -90,6 +108,7 @@ impl Team {
             who: who.clone(),
             cluster: Arc::clone(cluster),
             keys: BTreeSet::new(),
+            passed: BTreeMap::new(),
             signers: BTreeMap::new(),
             foreign_public_keys: BTreeSet::new(),
         };
@@ -110,7 +129,10 @@ impl Team {
     }
 
     fn add(&mut self, key: KeyId, record: &KeyRecord, public_keys: &BTreeSet<&[u8]>) {
-        let is_own = self.who.covers(record.name.as_str());
+        let is_own = self.who.covers(record.name_for_teams());
+        if record.team_name.is_some() {
+            self.passed.insert(record.name.to_string(), is_own);
+        }
         if is_own {
             self.keys.insert(key);
         } else if public_keys.contains(record.public_key.as_bytes()) {
@@ -133,22 +155,28 @@ impl Team {
         key_id.try_into().is_ok_and(|bytes| self.keys.contains(&KeyId(bytes)))
     }
 
+    /// Whether a key with this name belongs to the team, or would if it were added.
+    pub(crate) fn has_name(&self, key_name: &str) -> bool {
+        self.passed.get(key_name).copied().unwrap_or_else(|| self.who.covers(key_name))
+    }
+
     fn use_of(&self, signer: &str) -> SignerUse {
         let Ok(id) = SignerId::parse(signer) else { return SignerUse::Unused };
         if let Some(known) = self.signers.get(&id) {
             return *known;
         }
 
-        // The limit `juno` also reserves `juno-a`.
-        let mut names = signer.match_indices('-').map(|(at, _)| &signer[..at]).chain([signer]);
-        if names.any(|name| self.who.covers(name)) { SignerUse::Reserved } else { SignerUse::Unused }
+        // The names of a key that has passed go with it.
+        let key_name = signer.rsplit_once('-').map_or(signer, |(key_name, _)| key_name);
+        let is_reserved = self.passed.get(key_name).copied().unwrap_or_else(|| self.who.reserves(signer));
+        if is_reserved { SignerUse::Reserved } else { SignerUse::Unused }
     }
 
     /// Why the team may not touch the target. The text is the same for a foreign key and an unknown one.
     fn objection(&self, target: &Target<'_>) -> Option<String> {
         match *target {
             Target::Cluster => Some(WHOLE_CLUSTER.to_owned()),
-            Target::KeyName(name) if self.who.covers(name) => None,
+            Target::KeyName(name) if self.has_name(name) => None,
             Target::KeyName(name) => Some(format!("key {name:.64} is not one of them")),
             Target::KeyId(key) if self.has_key(key) => None,
             Target::KeyId(_) => Some("none of them has this key ID".to_owned()),

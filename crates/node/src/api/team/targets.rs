@@ -48,8 +48,11 @@ macro_rules! targets {
 // Each client needs the members.
 targets!(MembersRequest, WatchMembersRequest; needs_leader: false; |_| Vec::new());
 
+// Revocations are about no key. The owner of a request is checked after its signature.
+targets!(CheckInRequest, CertificateRequest; needs_leader: false; |_| Vec::new());
+
 // The answers to these leave out what belongs to other teams.
-targets!(ListKeysRequest, NodeStatusRequest, EventTrailRequest; needs_leader: false; |_| Vec::new());
+targets!(ListFleetRequest, ListKeysRequest, NodeStatusRequest, EventTrailRequest; needs_leader: false; |_| Vec::new());
 targets!(AuditTailRequest, AuditPageRequest, EventsRequest; needs_leader: false; |it| optional(it.key_id.as_deref()));
 
 targets!(NoteExportRequest; needs_leader: true; |it| optional(it.key_id.as_deref()));
@@ -116,6 +119,16 @@ impl Targets for v1::AnnounceRequest {
             Some(Subject::KeyId(key)) => Target::KeyId(key),
             Some(Subject::Signer(name)) => Target::Signer { name, is_undo },
             Some(Subject::All(_)) | None => Target::Cluster,
+        }]
+    }
+}
+
+impl Targets for v1::AskStopRequest {
+    fn targets(&self) -> Vec<Target<'_>> {
+        use v1::ask_stop_request::Process;
+        vec![match &self.process {
+            Some(Process::Signer(name)) => Target::Signer { name, is_undo: false },
+            Some(Process::NodeId(_)) | None => Target::Cluster,
         }]
     }
 }

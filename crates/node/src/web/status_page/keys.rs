@@ -124,7 +124,7 @@ async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Sca
     let (mut scan, mut matching) = (Scan::default(), Vec::new());
     for some in ids.chunks(KEYS_AT_ONCE) {
         checks.check(some, |&KeyFacts { key, record, .. }, health| {
-            if !filter.covers(record.name.as_str()) {
+            if !filter.covers(record.name_for_teams()) {
                 return;
             }
             let group = Group::of(record, &health);

@@ -34,7 +34,7 @@ pub(crate) async fn overview(
     let shared = &*scraped.shared;
     let team = if let Some(who) = &limited { Team::of(&shared.cluster, who).await } else { None };
     let filter = Filter { limited, ..Filter::default() };
-    let scan = scan(status_page, shared, filter.clone()).await;
+    let scan = scan(status_page, shared, filter).await;
     let health = shared.health.look().await;
     let leads = health.leader == Some(shared.local.node_id);
     let (alarms, more_alarms) = alarms(shared, &health, team.as_ref());
@@ -54,11 +54,12 @@ pub(crate) async fn overview(
     let announcements = announcements(shared, team.as_ref());
     let members = members(status_page, shared, &health, &problems);
 
+    let is_shown = |key: &str| team.as_ref().is_none_or(|team| team.has_name(key));
     let history = status_page.history.lock();
     let (told_from_log_index, lost_some) = history.starts_at();
-    let moves = history.moves(usize::MAX).into_iter().filter(|it| filter.covers(&it.key));
-    let changes = history.changes(usize::MAX).into_iter().filter(|it| filter.covers(&it.key));
-    let refusals = history.refusals().into_iter().filter(|it| filter.covers(&it.last_key));
+    let moves = history.moves(usize::MAX).into_iter().filter(|it| is_shown(&it.key));
+    let changes = history.changes(usize::MAX).into_iter().filter(|it| is_shown(&it.key));
+    let refusals = history.refusals().into_iter().filter(|it| is_shown(&it.last_key));
     json!({
         "severity": problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
         "concerns": concerns,

@@ -14,6 +14,7 @@ use crate::http_server::stopped;
 use crate::sign::{LeasedSigner, Refused};
 use ed25519_dalek::SigningKey;
 use interlock_core::NodeName;
+use interlock_host::Mutex;
 use interlock_privval::{Address, Connection, DialError, Message, NoiseId, RecvError, SendError};
 use interlock_witness::CatchUpTurns;
 use request::{Outcome, answer};
@@ -53,6 +54,7 @@ pub(crate) fn start(
         connection_key: Arc::clone(connection_key),
         redial: Duration::from_millis(signer.timing.redial_ms),
         stop: stop.clone(),
+        wrong_chain: Mutex::default(),
     };
     tasks.extend(key.nodes.iter().map(|node| adapter(node).run()));
     tasks.extend(watching);
@@ -71,6 +73,8 @@ struct CometAdapter {
     redial: Duration,
     /// Becomes true when the process shuts down.
     stop: watch::Receiver<bool>,
+    /// Why the node was refused when it last asked for the public key. It exits then, and each dial fails.
+    wrong_chain: Mutex<Option<String>>,
 }
 
 /// Why a connection ended.
@@ -113,6 +117,7 @@ impl CometAdapter {
                 }
                 Err(error) => {
                     pause = pause_after(&error, self.redial);
+                    self.report_error(&error);
                     if has_warned {
                         tracing::debug!(node = %self.node, "{error}");
                     } else {
@@ -156,6 +161,7 @@ impl CometAdapter {
             }
             return true;
         }
+        self.report_error(&ended);
         match ended {
             ConnectionEnd::Stopping | ConnectionEnd::Recv(RecvError::Closed) => {
                 tracing::info!(key = %self.signer.name, node = %self.node, "connection ended: {ended}");
@@ -163,6 +169,12 @@ impl CometAdapter {
             _ => tracing::warn!(key = %self.signer.name, node = %self.node, "connection dropped: {ended}"),
         }
         false
+    }
+
+    /// The guard cluster shows it only while no node is connected.
+    fn report_error(&self, error: &impl ToString) {
+        let cause = self.wrong_chain.lock().clone().unwrap_or_else(|| error.to_string());
+        self.signer.health.set_node_error(&cause);
     }
 
     fn log_connected(&self) {

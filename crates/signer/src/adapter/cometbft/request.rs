@@ -52,7 +52,7 @@ pub(super) async fn answer(adapter: &CometAdapter, request: Message) -> Option<O
     let CometAdapter { signer, node, .. } = adapter;
     Some(match request {
         Message::PingRequest(_) => Message::PingResponse(PingResponse {}).into(),
-        Message::PubKeyRequest(request) => public_key(signer, &request.chain_id, node).into(),
+        Message::PubKeyRequest(request) => public_key(adapter, &request.chain_id).into(),
         Message::SignVoteRequest(request) => {
             let mut parsed = parse_sign_vote(&signer.chain_id, request, node);
             // Only Polygon has such keys.
@@ -153,9 +153,11 @@ async fn raw_bytes(signer: &LeasedSigner, request: &SignBytesRequest, node: &Nod
     }
 }
 
-fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message {
+fn public_key(adapter: &CometAdapter, chain_id: &str) -> Message {
+    let CometAdapter { signer, node, wrong_chain, .. } = adapter;
     let ours = signer.chain_id.as_str();
     if chain_id == ours {
+        *wrong_chain.lock() = None;
         let key = signer.key.public_key();
         let bytes = key.as_bytes().to_vec();
         let kind = match key {
@@ -170,5 +172,6 @@ fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message
     let asked: String = chain_id.chars().take(64).collect();
     let text = format!("the validator node uses chain {asked:?}, but this key is for chain {ours:?}");
     tracing::warn!(key = %signer.name, %node, "{text}");
+    *wrong_chain.lock() = Some(text.clone());
     error_reply(RequestKind::PublicKey, &text)
 }

@@ -8,6 +8,7 @@ mod added;
 mod args;
 mod attestation;
 mod fleet;
+mod homes;
 mod layout;
 mod lift;
 mod plan;
@@ -30,7 +31,7 @@ use fleet::{Fleet, Unit};
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::text::word;
-use interlock_node::Roster;
+use interlock_node::{Backup, Roster};
 use interlock_proto::Identity;
 use interlock_restore::old_cluster;
 use layout::NewCluster;
@@ -131,7 +132,10 @@ impl<'a> Context<'a> {
     }
 
     fn fleet(&self) -> Result<Fleet, CliError> {
-        let mut fleet = Fleet::new(machines::read(Path::new(MACHINES_FILE))?, self.setup);
+        // The operator's own line can name another way to the host.
+        let mut hosts = machines::read(&self.setup.dir.join(homes::FILE))?;
+        hosts.extend(machines::read(Path::new(MACHINES_FILE))?);
+        let mut fleet = Fleet::new(hosts, self.setup);
         fleet.read(&self.in_run(""), &read_file(&self.tls.ca)?);
         Ok(fleet)
     }
@@ -170,15 +174,20 @@ fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T, CliError>
 }
 
 /// Writes the script. Changes no machine and no certificate.
-pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
+pub(crate) async fn write_script(args: &SetupArgs) -> Result<(), CliError> {
     require_new(&args.dir)?;
     let context = Context::read(args)?;
     args::check_setup(args, &context.issued)?;
     machines::read(Path::new(MACHINES_FILE))?;
-    if let Some(file) = &args.one.backup {
-        let roster = crate::operator::backup_file::open(file)?.backup.label.roster;
-        output::note(&interlock_node::check_revocations(&roster, &context.tls)?.to_string());
+    let backup = args.one.backup.as_deref().map(crate::operator::backup_file::open).transpose()?;
+    if let Some(Backup { label, state }) = backup.as_ref().map(|file| &file.backup) {
+        output::note(&interlock_node::check_revocations(&label.roster, state, &context.tls)?.to_string());
+        pki::record_own(
+            &args.one.authority,
+            state.book().fleet().certificates.values().map(|it| it.pem.as_str()),
+        )?;
     }
+    let homes = homes::lines(backup.as_ref().map(|file| &file.backup.state), &context.operator).await;
     args.one.like.as_deref().map(replace::read_settings).transpose()?;
     args.one.keys_file.as_deref().map(crate::operator::keys_file::read).transpose()?;
 
@@ -189,6 +198,7 @@ pub(crate) fn write_script(args: &SetupArgs) -> Result<(), CliError> {
     let saved = serde_json::to_string(args).map_err(|error| wrong(&args.dir, &error))?;
     create_directory(&args.dir, |draft| {
         write(&draft.join(SETUP_FILE), &saved)?;
+        write(&draft.join(homes::FILE), &homes)?;
         Ok(write(&draft.join("restore"), &script)?)
     })?;
 

@@ -266,7 +266,7 @@ impl EventStreamer {
         if event.kind() == v1::EventKind::Change && event.key_id.is_empty() {
             event.key_id = KeyId::of_cluster(self.shared.local.cluster).0.to_vec();
         }
-        if !sees_in_stream(&self.who, &event) {
+        if !sees_in_stream(&self.shared.cluster, &self.who, &event) {
             return Ok(());
         }
         // No reader gets this status: it has gone, or its stream has already ended.

@@ -30,8 +30,9 @@ impl EventStreamer {
         let pages = self.shared.state.event_pages();
         let shown = move |event: &Event| of_trail(event, key).filter(|_| !is_skipped_alarm(event, !follow));
 
-        let who = self.who.clone();
-        let is_wanted = move |event: &Event| shown(event).is_some_and(|it| sees_in_stream(&who, &it));
+        let (who, cluster) = (self.who.clone(), std::sync::Arc::clone(&self.shared.cluster));
+        let is_wanted =
+            move |event: &Event| shown(event).is_some_and(|it| sees_in_stream(&cluster, &who, &it));
         let newest = blocking(move || newest_events(&pages, &outline, NEWEST_RECORDS, is_wanted));
         let (events, is_cut) = newest.await.map_err(internal)?;
         let lost =

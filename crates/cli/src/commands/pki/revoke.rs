@@ -1,0 +1,86 @@
+//! `interlock pki revoke`: revokes in the directory of the CA, and then in the guard cluster.
+
+use super::args::PkiRevokeArgs;
+use super::publish::{catch_up, cluster_of, publish};
+use super::renew::{RevokedView, revoke_serials, serials_to_revoke};
+use super::show::revoked_of;
+use super::{parse_identity, random};
+use crate::base::error::{CliError, codes};
+use crate::base::output;
+use interlock_client::{OperatorClient, OperatorError};
+use interlock_proto::v1::ask_stop_request::Process;
+use interlock_proto::{Identity, Role, v1};
+use std::collections::BTreeSet;
+
+pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
+    let named = args.role.as_ref().zip(args.name.as_ref());
+    let owner = named.map(|(role, name)| parse_identity(role, name)).transpose()?;
+    let cluster = if args.offline { Ok(None) } else { cluster_of(&args.dir, &args.operator) };
+    let mut processes = Vec::new();
+    if let Ok(Some(client)) = &cluster {
+        catch_up(client, &args.dir, owner.as_ref()).await?;
+        processes = client.processes_of_any_node().await;
+    }
+
+    let serials = serials_to_revoke(args)?;
+    if let Ok(Some(client)) = &cluster {
+        let new = &serials - &revoked_of(&args.dir.join("ca.pem"))?;
+        check_quorum(client, &processes, &new).await?;
+    }
+
+    // The file comes first, so that a failure of the cluster loses no revocation.
+    let mut view = revoke_serials(&args.dir, &serials)?;
+    let published = publish(&args.dir, cluster).await;
+    view.in_force = matches!(published, Ok(true));
+    output::note(&view.next_step());
+    output::show(args.output, &view, |_: &RevokedView| String::new())?;
+    published?;
+    owner.map_or(Ok(()), |owner| check_none_left(&owner, &processes, &serials))
+}
+
+fn serial_in_use(process: &v1::Process) -> Option<&String> {
+    Some(&process.report.as_ref()?.certificate_serial)
+}
+
+/// A revocation cannot be taken back, so it must not stop a guard node that the quorum needs. It takes a grant,
+/// which lasts until the others see that the node is gone.
+async fn check_quorum(
+    client: &OperatorClient,
+    processes: &[v1::Process],
+    serials: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    let is_hit = |process: &&v1::Process| serial_in_use(process).is_some_and(|it| serials.contains(it));
+    let node = processes.iter().filter(|process| process.role == Role::Node.as_str()).find(is_hit);
+    let Some(id) = node.and_then(|node| node.name.parse().ok()) else { return Ok(()) };
+
+    let request = v1::AskStopRequest {
+        process: Some(Process::NodeId(id)),
+        step: v1::StopStep::Hold.into(),
+        ticket: u64::from_be_bytes(random()?),
+        reason: "revocation".to_owned(),
+    };
+    let objection = match client.ask_stop(request).await {
+        Ok(v1::AskStopResponse { objection: Some(objection), .. }) => objection,
+        Ok(_) => return Ok(()),
+        Err(OperatorError::Invalid { .. }) if client.is_before_fleet().await => return Ok(()),
+        Err(error) => error.to_string(),
+    };
+    let problem = format!("nothing is revoked, because guard node {id} would stop: {objection}");
+    Err(CliError::new(&codes::STOP_REFUSED, problem))
+}
+
+/// A certificate that another copy of the CA has issued without the cluster shows only in a report. No signature proves
+/// such a serial number, so the administrator decides.
+fn check_none_left(
+    owner: &Identity,
+    processes: &[v1::Process],
+    serials: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    let own = processes.iter().filter(|it| it.role == owner.role.as_str() && it.name == owner.name);
+    let Some(serial) = own.filter_map(serial_in_use).find(|serial| !serials.contains(*serial)) else {
+        return Ok(());
+    };
+    let problem =
+        format!("{owner} uses the certificate {serial}, which this directory lacks: revoke it with --serial");
+    Err(CliError::new(&codes::CERTIFICATES_PENDING, problem))
+}
