@@ -31,9 +31,6 @@ jobs:
           - --only solana
     runs-on: ubuntu-24.04
     timeout-minutes: 360
-    env:
-      # Builds Agave.
-      INTERLOCK_NIGHTLY: nightly-2026-05-20
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -41,7 +38,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       # Installs Helm and Kubernetes for the test of the chart.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
@@ -55,7 +52,6 @@ jobs:
           save-if: ${{ contains(matrix.steps, 'quick-tests') }}
       - if: matrix.steps == '--only solana'
         run: |
-          rustup toolchain install "$INTERLOCK_NIGHTLY" --profile minimal
           sudo apt-get update
           sudo apt-get install --yes g++ libclang-dev libprotobuf-dev libssl-dev libudev-dev pkg-config protobuf-compiler
       # The fuzzer continues with the inputs of earlier nights.
@@ -66,7 +62,7 @@ jobs:
           key: fuzz-${{ github.run_id }}
           restore-keys: fuzz-
       # As root, for real file systems, packages, pods and Solana.
-      - run: sudo --preserve-env=INTERLOCK_NIGHTLY env "PATH=$PATH" "HOME=$HOME" .ci/run --full ${{ matrix.steps }}
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run --full ${{ matrix.steps }}
       # The caches are saved without root.
       - if: always()
         run: sudo chown --recursive "$USER" target ~/.cargo

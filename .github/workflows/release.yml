@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 240
     container:
       # Debian 12: a program that was linked on a newer system does not start on it.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # For the emulator, which runs installation scripts of the image for ARM.
       options: --privileged
     steps:

@@ -5,7 +5,7 @@
 # With a binary that is there already, and with bases from somewhere else (what `cargo xtask release` and `deploy/docker/try` do):
 #   docker build -f deploy/docker/Dockerfile -t interlock --build-arg BINARY=given --build-arg BASE=... .
 ARG BASE=debian:bookworm-slim
-ARG RUST=rust:1.95-slim-bookworm
+ARG RUST=rust:1.100-slim-bookworm
 # `built` from the sources, or `given` as deploy/docker/interlock, with interlock-signer and interlock-chaos beside it.
 ARG BINARY=built
 

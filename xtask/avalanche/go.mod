@@ -1,6 +1,6 @@
 module interlock.invalid/chain/avalanche
 
-go 1.26.0
+go 1.27.0
 
 // AvalancheGo: the newest version whose modules can all be had.
 require (

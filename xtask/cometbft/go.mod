@@ -1,6 +1,6 @@
 module interlock.invalid/chain/cometbft
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/cometbft/cometbft v0.38.25

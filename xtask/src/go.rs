@@ -21,7 +21,7 @@ pub(crate) fn build_package(folder: &str, package: &str, program: &Path) -> Outc
     let mut command = Command::new("go");
     command.args(["build", "-mod=readonly", "-pgo=off", "-o"]).arg(program).arg(package);
     let built = run_to_end(command.current_dir(workspace_root().join("xtask").join(folder)));
-    built.map_err(|error| format!("{folder} is built with Go, 1.26 or later: {error}"))?;
+    built.map_err(|error| format!("{folder} is built with Go, 1.27 or later: {error}"))?;
     Ok(())
 }
 

@@ -96,8 +96,7 @@ impl<S: Sequential> Searching<'_, S> {
     fn frame(&mut self, placed: Placed, state: S, last: Option<usize>) -> Frame<S> {
         let (mut limit_ns, mut stuck) = (u64::MAX, placed.base);
         let mut next_calls = Vec::new();
-        for index in placed.base..self.calls.len() {
-            let call = &self.calls[index];
+        for (index, call) in self.calls.iter().enumerate().skip(placed.base) {
             if call.asked_ns > limit_ns {
                 break;
             }

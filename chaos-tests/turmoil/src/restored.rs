@@ -49,12 +49,12 @@ impl World<'_> {
         }
         trace::note(format_args!("all guard nodes are lost for good"));
         self.stop_signers_then_guards()?;
-        for index in 0..self.signers.len() {
-            let tap = &self.signers[index].tap;
+        for signer in &self.signers {
+            let tap = &signer.tap;
             if tap.exists() {
                 std::fs::rename(tap, tap.with_extension(OLD_TAP))?;
             }
-            self.signers[index].repins.set(true);
+            signer.repins.set(true);
         }
         let is_careless = self.random.next_u64().is_multiple_of(2);
         self.found_anew(is_careless)?;

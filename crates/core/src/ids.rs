@@ -55,19 +55,23 @@ macro_rules! fixed_bytes {
 
 fixed_bytes!(
     /// Random identity of a cluster, made once by `node format`. A key belongs to exactly one cluster.
-    ClusterId, 16
+    ClusterId,
+    16
 );
 fixed_bytes!(
     /// Identity of a key: a digest of its chain identity and public key.
-    KeyId, 32
+    KeyId,
+    32
 );
 fixed_bytes!(
     /// SHA-256 of something that is compared, never interpreted.
-    Digest, 32
+    Digest,
+    32
 );
 fixed_bytes!(
     /// Random value that a signer process creates at its start. So a restarted signer is another holder.
-    Incarnation, 16
+    Incarnation,
+    16
 );
 
 impl KeyId {

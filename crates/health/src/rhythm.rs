@@ -45,7 +45,7 @@ impl Rhythm {
     pub(crate) fn silence_max(&self, protocol: Protocol) -> Option<Duration> {
         let mut intervals = self.intervals;
         let count = intervals.iter().take_while(|seconds| **seconds > 0).count();
-        let intervals = Some(&mut intervals[..count]).filter(|_| count >= INTERVALS_MIN)?;
+        let intervals = (count >= INTERVALS_MIN).then_some(&mut intervals[..count])?;
         intervals.sort_unstable();
         let usual = match protocol {
             // A validator attests once in each epoch, in a random slot.

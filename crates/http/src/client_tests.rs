@@ -375,7 +375,7 @@ async fn proxy(answer: &'static str, server: SocketAddr) -> (Option<Proxy>, Seen
     let address = format!("http://user:p%40ss@{}", listener.local_addr().unwrap());
     let (seen, out) = unbounded_channel();
     tokio::spawn(async move {
-        for connection in 1.. {
+        for connection in 1..=usize::MAX {
             let (mut stream, _) = listener.accept().await.unwrap();
             seen.send((connection, read(&mut stream).await.unwrap())).unwrap();
             stream.write_all(answer.as_bytes()).await.unwrap();

@@ -42,7 +42,7 @@ pub enum DialError {
     )]
     Connect { address: Address, source: io::Error },
     #[error("handshake with {address} failed: {source}")]
-    Handshake { address: Address, source: HandshakeError },
+    Handshake { address: Address, source: Box<HandshakeError> },
     #[error("no connection to {address} within {timeout_ms} ms")]
     TimedOut { address: Address, timeout_ms: u128 },
     #[error("{address} answered with peer id {found}, not the pinned one; check the address or its pin")]
@@ -72,7 +72,7 @@ impl Connection {
         let stream = stream.map_err(|source| DialError::Connect { address: address.clone(), source })?;
         let connection = Self::establish(stream, address, End::Signer, identity, timeout)
             .await
-            .map_err(|source| DialError::Handshake { address: address.clone(), source })?;
+            .map_err(|source| DialError::Handshake { address: address.clone(), source: source.into() })?;
         match (address, connection.remote_id()) {
             (Address::Tcp { peer_id: Some(pinned), .. }, Some(found)) if *pinned != found => {
                 Err(DialError::WrongPeer { address: address.clone(), found })

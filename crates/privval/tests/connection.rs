@@ -220,8 +220,9 @@ async fn a_node_that_accepts_and_stalls_meets_the_deadline() {
     let error = Connection::dial(&address, &key(1), Duration::from_millis(50)).await.unwrap_err();
     assert!(
         matches!(
-            error,
-            DialError::Handshake { source: HandshakeError::DeadlinePassed { deadline_ms: 50 }, .. }
+            &error,
+            DialError::Handshake { source, .. }
+                if matches!(**source, HandshakeError::DeadlinePassed { deadline_ms: 50 })
         ),
         "{error}"
     );

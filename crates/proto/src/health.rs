@@ -166,7 +166,7 @@ mod tests {
             cause: Some(RefusalCause::Rule(13)),
         };
         let of_fault = |(number, (fault, _)): (u8, (Fault, _))| {
-            let (refusals, shares) = (Some(refusals.clone()), Some(shares.clone()).filter(|_| number > 0));
+            let (refusals, shares) = (Some(refusals.clone()), (number > 0).then(|| shares.clone()));
             (
                 KeyId([number; 32]),
                 KeyReport {

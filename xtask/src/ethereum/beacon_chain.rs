@@ -248,7 +248,7 @@ fn write_genesis(prysm: &Prysm, network: &Path, file: &Path) -> Outcome<()> {
     deposit_start.fill(0);
 
     // `prysmctl` gives all of the first slots to validator 0.
-    let lookahead = state[fixed_end - 8 * LOOKAHEAD_SLOTS..fixed_end].chunks_exact_mut(8);
+    let (lookahead, _) = state[fixed_end - 8 * LOOKAHEAD_SLOTS..fixed_end].as_chunks_mut::<8>();
     for (slot, proposer) in (0_u64..).zip(lookahead) {
         proposer.copy_from_slice(&(1 + slot * 23 % (ABSENT - 1)).to_le_bytes());
     }

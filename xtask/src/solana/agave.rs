@@ -12,8 +12,6 @@ use crate::{Outcome, cargo, workspace_root};
 
 /// The release that the hooks are written for.
 pub(super) const VERSION: &str = "4.4.0";
-/// Agave asks for Rust 1.98, which is newer than the compiler of this project. A nightly build of 1.97 is enough.
-const TOOLCHAIN: &str = "nightly";
 /// The published Agave does not compile with its own release of this crate: `rocksdb.rs.txt` adds what it lacks.
 const ROCKSDB_VERSION: &str = "0.24.0";
 const PROGRAMS: [&str; 3] = ["agave-validator", "solana-genesis", "solana-keygen"];
@@ -46,9 +44,6 @@ pub(super) fn programs() -> Outcome<Result<PathBuf, String>> {
     }
     if !is_there("protoc") {
         return Ok(Err(format!("Agave cannot be built here: {NEEDED}")));
-    }
-    if run_to_end(newer_cargo().arg("--version")).is_err() {
-        return Ok(Err(format!("Agave cannot be built here: rustup toolchain install {}", toolchain())));
     }
     eprintln!("building Agave {VERSION}; this takes an hour or more, once");
     write_workspace(&sources)?;
@@ -103,24 +98,12 @@ fn download(name: &str, version: &str, sources: &Path) -> Outcome<()> {
     Ok(())
 }
 
-/// The workflow names a fixed date, so that a new nightly cannot stop a release.
-fn toolchain() -> String {
-    std::env::var("INTERLOCK_NIGHTLY").unwrap_or_else(|_| TOOLCHAIN.to_owned())
-}
-
-fn newer_cargo() -> Command {
-    let mut command = Command::new("rustup");
-    command.args(["run", &toolchain(), "cargo"]);
-    command
-}
-
 /// Uses protoc and OpenSSL of the system. With `ROCKSDB_LIB_DIR`, it also uses that RocksDB instead of compiling it.
 fn build(sources: &Path) -> Outcome<()> {
     let protobuf = format!("target.{}.protobuf-src.rustc-env.INSTALL_DIR=\"/usr\"", Arch::here().target());
-    let mut command = newer_cargo();
+    let mut command = cargo();
     command.args([
         "build",
-        "--ignore-rust-version",
         "--release",
         "--no-default-features",
         "--target-dir",

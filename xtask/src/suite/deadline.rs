@@ -33,7 +33,7 @@ pub(super) fn wait(child: &mut Child, limit: Duration) -> io::Result<Option<Exit
     let status = child.wait();
     drop(done);
     let is_overdue = watch.join().unwrap_or(true);
-    Ok(Some(status?).filter(|_| !is_overdue))
+    Ok((!is_overdue).then_some(status?))
 }
 
 /// This process and every process below it, parents first.

@@ -62,7 +62,7 @@ pub(super) struct Summary {
 
 impl Run {
     fn blocks_until_stop(&self) -> Option<u64> {
-        Some(self.last_signed?.saturating_sub(self.first_foreign?)).filter(|_| self.is_frozen)
+        self.is_frozen.then_some(self.last_signed?.saturating_sub(self.first_foreign?))
     }
 
     /// Evidence after a later copy is no problem: that is a race, and the summary counts it.

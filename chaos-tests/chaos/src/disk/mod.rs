@@ -18,7 +18,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use fuser::{BackgroundSession, MountOption};
+use fuser::{BackgroundSession, Config, MountOption};
 
 use control::Control;
 use server::Server;
@@ -45,8 +45,10 @@ impl Disk {
         // Open this first, because an error of the mount does not say which part was refused.
         File::options().read(true).write(true).open("/dev/fuse")?;
         let control = Control::new(BYTES_MAX);
-        let options = [MountOption::FSName("interlock-chaos".to_owned()), MountOption::DefaultPermissions];
-        let session = fuser::spawn_mount2(Server::new(control.clone()), directory, &options)?;
+        let mut config = Config::default();
+        config.mount_options =
+            vec![MountOption::FSName("interlock-chaos".to_owned()), MountOption::DefaultPermissions];
+        let session = fuser::spawn_mount(Server::new(control.clone()), directory, &config)?;
         Ok(Self { directory: directory.to_owned(), control, _session: session })
     }
 

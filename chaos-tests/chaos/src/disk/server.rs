@@ -2,16 +2,17 @@
 //! requests fail because of an injected fault.
 
 use std::ffi::OsStr;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use fuser::{
-    FileAttr, FileType, Filesystem, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
-    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
+    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, Mode,
+    OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
+    ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext, SetAttr, WriteFlags,
 };
 
 use super::content::Content;
 use super::control::Control;
-use super::tree::{Errno, Kind, Names, Node, ROOT, Tree};
+use super::tree::{Kind, Names, Node, ROOT, Tree};
 
 /// The kernel must not cache anything, because a power cut changes files without its knowledge.
 const CACHED: Duration = Duration::ZERO;
@@ -32,11 +33,11 @@ impl Server {
     fn may_write(&self, more: u64) -> Result<(), Errno> {
         let trouble = self.control.trouble();
         if trouble.writes_fail {
-            return Err(libc::EIO);
+            return Err(Errno::EIO);
         }
         let is_full =
             trouble.is_full || (more > 0 && self.control.tree().used() + more > self.control.bytes_max);
-        if is_full { Err(libc::ENOSPC) } else { Ok(()) }
+        if is_full { Err(Errno::ENOSPC) } else { Ok(()) }
     }
 
     fn change<T>(&self, more: u64, change: impl FnOnce(&mut Tree) -> Result<T, Errno>) -> Result<T, Errno> {
@@ -62,14 +63,14 @@ impl Server {
         let trouble = self.control.trouble();
         if trouble.syncs_fail || trouble.writes_fail {
             self.control.tree().fail_sync(number);
-            return Err(libc::EIO);
+            return Err(Errno::EIO);
         }
         self.control.tree().sync(number)
     }
 
     fn entry(&self, number: u64, reply: ReplyEntry) {
         match attributes(&self.control.tree(), number) {
-            Ok(attributes) => reply.entry(&CACHED, &attributes, 0),
+            Ok(attributes) => reply.entry(&CACHED, &attributes, Generation(0)),
             Err(errno) => reply.error(errno),
         }
     }
@@ -82,7 +83,7 @@ fn attributes(tree: &Tree, number: u64) -> Result<FileAttr, Errno> {
         Kind::Directory(_) => (FileType::Directory, 0, 2),
     };
     Ok(FileAttr {
-        ino: number,
+        ino: INodeNo(number),
         size,
         blocks: size.div_ceil(512),
         atime: UNIX_EPOCH,
@@ -107,12 +108,12 @@ fn answered(done: Result<(), Errno>, reply: ReplyEmpty) {
     }
 }
 
-fn place(offset: i64) -> Result<usize, Errno> {
-    usize::try_from(offset).map_err(|_| libc::EINVAL)
+fn place(offset: u64) -> Result<usize, Errno> {
+    usize::try_from(offset).map_err(|_| Errno::EINVAL)
 }
 
 impl Filesystem for Server {
-    fn lookup(&mut self, _: &Request<'_>, parent: u64, name: &OsStr, reply: ReplyEntry) {
+    fn lookup(&self, _: &Request, INodeNo(parent): INodeNo, name: &OsStr, reply: ReplyEntry) {
         let found = self.control.tree().find(parent, name);
         match found {
             Ok(number) => self.entry(number, reply),
@@ -120,7 +121,7 @@ impl Filesystem for Server {
         }
     }
 
-    fn getattr(&mut self, _: &Request<'_>, number: u64, _: Option<u64>, reply: ReplyAttr) {
+    fn getattr(&self, _: &Request, INodeNo(number): INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         match attributes(&self.control.tree(), number) {
             Ok(attributes) => reply.attr(&CACHED, &attributes),
             Err(errno) => reply.error(errno),
@@ -128,29 +129,20 @@ impl Filesystem for Server {
     }
 
     fn setattr(
-        &mut self,
-        _: &Request<'_>,
-        number: u64,
-        mode: Option<u32>,
-        _: Option<u32>,
-        _: Option<u32>,
-        size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
-        _: Option<SystemTime>,
-        _: Option<u64>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<u32>,
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        SetAttr { mode, size, .. }: SetAttr,
+        _: Option<FileHandle>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let changed = self.change(0, |tree| {
             if let Some(size) = size {
-                tree.content(number)?.resize(usize::try_from(size).map_err(|_| libc::EFBIG)?);
+                tree.content(number)?.resize(usize::try_from(size).map_err(|_| Errno::EFBIG)?);
             }
             if let Some(mode) = mode {
-                tree.node_mut(number)?.mode = mode;
+                tree.node_mut(number)?.mode = mode.bits().into();
             }
             attributes(tree, number)
         });
@@ -161,82 +153,91 @@ impl Filesystem for Server {
     }
 
     fn mkdir(
-        &mut self,
-        _: &Request<'_>,
-        parent: u64,
+        &self,
+        _: &Request,
+        INodeNo(parent): INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let kind = Kind::Directory(Names::default());
-        match self.change(0, |tree| tree.make(parent, name, kind, mode & !umask)) {
+        match self.change(0, |tree| tree.make(parent, name, kind, (mode - umask).bits().into())) {
             Ok(number) => self.entry(number, reply),
             Err(errno) => reply.error(errno),
         }
     }
 
     fn create(
-        &mut self,
-        _: &Request<'_>,
-        parent: u64,
+        &self,
+        _: &Request,
+        INodeNo(parent): INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let made = self.change(0, |tree| {
-            let number = tree.make(parent, name, Kind::File(Content::default()), mode & !umask)?;
+            let number =
+                tree.make(parent, name, Kind::File(Content::default()), (mode - umask).bits().into())?;
             tree.opened(number)?;
             attributes(tree, number)
         });
         match made {
-            Ok(attributes) => reply.created(&CACHED, &attributes, 0, 0, 0),
+            Ok(attributes) => {
+                reply.created(&CACHED, &attributes, Generation(0), FileHandle(0), FopenFlags::empty())
+            }
             Err(errno) => reply.error(errno),
         }
     }
 
-    fn unlink(&mut self, _: &Request<'_>, parent: u64, name: &OsStr, reply: ReplyEmpty) {
+    fn unlink(&self, _: &Request, INodeNo(parent): INodeNo, name: &OsStr, reply: ReplyEmpty) {
         // Removing files works on a full disk too.
         answered(self.control.tree().remove(parent, name, false), reply);
     }
 
-    fn rmdir(&mut self, _: &Request<'_>, parent: u64, name: &OsStr, reply: ReplyEmpty) {
+    fn rmdir(&self, _: &Request, INodeNo(parent): INodeNo, name: &OsStr, reply: ReplyEmpty) {
         answered(self.control.tree().remove(parent, name, true), reply);
     }
 
     fn rename(
-        &mut self,
-        _: &Request<'_>,
-        parent: u64,
+        &self,
+        _: &Request,
+        INodeNo(parent): INodeNo,
         name: &OsStr,
-        new_parent: u64,
+        INodeNo(new_parent): INodeNo,
         new_name: &OsStr,
-        flags: u32,
+        flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let renamed = match flags {
+        let renamed = match flags.bits() {
             0 => self.change(0, |tree| tree.rename((parent, name), (new_parent, new_name))),
-            _ => Err(libc::EINVAL),
+            _ => Err(Errno::EINVAL),
         };
         answered(renamed, reply);
     }
 
-    fn open(&mut self, _: &Request<'_>, number: u64, _: i32, reply: ReplyOpen) {
+    fn open(&self, _: &Request, INodeNo(number): INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         match self.control.tree().opened(number) {
-            Ok(()) => reply.opened(0, 0),
+            Ok(()) => reply.opened(FileHandle(0), FopenFlags::empty()),
             Err(errno) => reply.error(errno),
         }
     }
 
     fn release(
-        &mut self,
-        _: &Request<'_>,
-        number: u64,
-        _: u64,
-        _: i32,
-        _: Option<u64>,
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         _: bool,
         reply: ReplyEmpty,
     ) {
@@ -245,14 +246,14 @@ impl Filesystem for Server {
     }
 
     fn read(
-        &mut self,
-        _: &Request<'_>,
-        number: u64,
-        _: u64,
-        offset: i64,
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        offset: u64,
         size: u32,
-        _: i32,
-        _: Option<u64>,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let mut tree = self.control.tree();
@@ -264,15 +265,15 @@ impl Filesystem for Server {
     }
 
     fn write(
-        &mut self,
-        _: &Request<'_>,
-        number: u64,
-        _: u64,
-        offset: i64,
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        offset: u64,
         bytes: &[u8],
-        _: u32,
-        _: i32,
-        _: Option<u64>,
+        _: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
         let written = self.change(bytes.len() as u64, |tree| {
@@ -281,20 +282,27 @@ impl Filesystem for Server {
         });
         match (written, u32::try_from(bytes.len())) {
             (Ok(()), Ok(length)) => reply.written(length),
-            (Ok(()), Err(_)) => reply.error(libc::EINVAL),
+            (Ok(()), Err(_)) => reply.error(Errno::EINVAL),
             (Err(errno), _) => reply.error(errno),
         }
     }
 
-    fn fsync(&mut self, _: &Request<'_>, number: u64, _: u64, _: bool, reply: ReplyEmpty) {
+    fn fsync(&self, _: &Request, INodeNo(number): INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         answered(self.sync(number), reply);
     }
 
-    fn fsyncdir(&mut self, _: &Request<'_>, number: u64, _: u64, _: bool, reply: ReplyEmpty) {
+    fn fsyncdir(&self, _: &Request, INodeNo(number): INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
         answered(self.sync(number), reply);
     }
 
-    fn readdir(&mut self, _: &Request<'_>, number: u64, _: u64, offset: i64, mut reply: ReplyDirectory) {
+    fn readdir(
+        &self,
+        _: &Request,
+        INodeNo(number): INodeNo,
+        _: FileHandle,
+        offset: u64,
+        mut reply: ReplyDirectory,
+    ) {
         let tree = self.control.tree();
         let (names, from) = match tree.names(number).and_then(|names| Ok((names, place(offset)?))) {
             Ok(found) => found,
@@ -307,15 +315,15 @@ impl Filesystem for Server {
             let kind = if is_file { FileType::RegularFile } else { FileType::Directory };
             (*number, kind, name.as_os_str())
         });
-        for (next, (number, kind, name)) in (1_i64..).zip(own.into_iter().chain(others)).skip(from) {
-            if reply.add(number, next, kind, name) {
+        for (next, (number, kind, name)) in (1_u64..).zip(own.into_iter().chain(others)).skip(from) {
+            if reply.add(INodeNo(number), next, kind, name) {
                 break;
             }
         }
         reply.ok();
     }
 
-    fn statfs(&mut self, _: &Request<'_>, _: u64, reply: ReplyStatfs) {
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let blocks = self.control.bytes_max / u64::from(BLOCK);
         let used = self.control.tree().used().div_ceil(u64::from(BLOCK));
         let free = if self.control.trouble().is_full { 0 } else { blocks.saturating_sub(used) };

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 
+use fuser::Errno;
+
 use super::content::{Content, Keep};
 
 /// The number of the root, fixed by FUSE.
@@ -38,9 +40,6 @@ pub(super) struct Tree {
     next: u64,
 }
 
-/// The error numbers of the system.
-pub(super) type Errno = i32;
-
 impl Default for Tree {
     fn default() -> Self {
         let root = Node { kind: Kind::Directory(Names::default()), mode: 0o755, opened: 0 };
@@ -50,42 +49,42 @@ impl Default for Tree {
 
 impl Tree {
     pub(super) fn node(&self, number: u64) -> Result<&Node, Errno> {
-        self.nodes.get(&number).ok_or(libc::ENOENT)
+        self.nodes.get(&number).ok_or(Errno::ENOENT)
     }
 
     pub(super) fn node_mut(&mut self, number: u64) -> Result<&mut Node, Errno> {
-        self.nodes.get_mut(&number).ok_or(libc::ENOENT)
+        self.nodes.get_mut(&number).ok_or(Errno::ENOENT)
     }
 
     pub(super) fn content(&mut self, number: u64) -> Result<&mut Content, Errno> {
         match &mut self.node_mut(number)?.kind {
             Kind::File(content) => Ok(content),
-            Kind::Directory(_) => Err(libc::EISDIR),
+            Kind::Directory(_) => Err(Errno::EISDIR),
         }
     }
 
     pub(super) fn names(&self, number: u64) -> Result<&Names, Errno> {
         match &self.node(number)?.kind {
             Kind::Directory(names) => Ok(names),
-            Kind::File(_) => Err(libc::ENOTDIR),
+            Kind::File(_) => Err(Errno::ENOTDIR),
         }
     }
 
     fn names_mut(&mut self, number: u64) -> Result<&mut Names, Errno> {
         match &mut self.node_mut(number)?.kind {
             Kind::Directory(names) => Ok(names),
-            Kind::File(_) => Err(libc::ENOTDIR),
+            Kind::File(_) => Err(Errno::ENOTDIR),
         }
     }
 
     pub(super) fn find(&self, parent: u64, name: &OsStr) -> Result<u64, Errno> {
-        self.names(parent)?.now.get(name).copied().ok_or(libc::ENOENT)
+        self.names(parent)?.now.get(name).copied().ok_or(Errno::ENOENT)
     }
 
     /// Creates a file or a directory that does not exist yet.
     pub(super) fn make(&mut self, parent: u64, name: &OsStr, kind: Kind, mode: u32) -> Result<u64, Errno> {
         if self.names(parent)?.now.contains_key(name) {
-            return Err(libc::EEXIST);
+            return Err(Errno::EEXIST);
         }
         let number = self.next;
         self.next += 1;
@@ -97,9 +96,9 @@ impl Tree {
     pub(super) fn remove(&mut self, parent: u64, name: &OsStr, is_directory: bool) -> Result<(), Errno> {
         let number = self.find(parent, name)?;
         match (&self.node(number)?.kind, is_directory) {
-            (Kind::Directory(names), true) if !names.now.is_empty() => return Err(libc::ENOTEMPTY),
-            (Kind::Directory(_), false) => return Err(libc::EISDIR),
-            (Kind::File(_), true) => return Err(libc::ENOTDIR),
+            (Kind::Directory(names), true) if !names.now.is_empty() => return Err(Errno::ENOTEMPTY),
+            (Kind::Directory(_), false) => return Err(Errno::EISDIR),
+            (Kind::File(_), true) => return Err(Errno::ENOTDIR),
             _ => {}
         }
         self.names_mut(parent)?.now.remove(name);
@@ -111,7 +110,7 @@ impl Tree {
         if let Ok(replaced) = self.find(to.0, to.1)
             && matches!(&self.node(replaced)?.kind, Kind::Directory(names) if !names.now.is_empty())
         {
-            return Err(libc::ENOTEMPTY);
+            return Err(Errno::ENOTEMPTY);
         }
         self.names(to.0)?;
         self.names_mut(from.0)?.now.remove(from.1);
@@ -251,7 +250,7 @@ mod tests {
         tree.released(ROOT);
         assert!(tree.node(number).is_ok());
         tree.released(number);
-        assert_eq!(tree.node(number).err(), Some(libc::ENOENT));
+        assert_eq!(tree.node(number).err(), Some(Errno::ENOENT));
     }
 
     #[test]
@@ -259,10 +258,10 @@ mod tests {
         let mut tree = Tree::default();
         let directory = tree.make(ROOT, "d".as_ref(), Kind::Directory(Names::default()), 0o700).unwrap();
         let file_in_it = tree.make(directory, "f".as_ref(), file(), 0o600).unwrap();
-        assert_eq!(tree.make(ROOT, "d".as_ref(), file(), 0o600), Err(libc::EEXIST));
-        assert_eq!(tree.remove(ROOT, "d".as_ref(), true), Err(libc::ENOTEMPTY));
-        assert_eq!(tree.remove(directory, "f".as_ref(), true), Err(libc::ENOTDIR));
-        assert_eq!(tree.find(file_in_it, "x".as_ref()), Err(libc::ENOTDIR));
-        assert_eq!(tree.content(directory).err(), Some(libc::EISDIR));
+        assert_eq!(tree.make(ROOT, "d".as_ref(), file(), 0o600), Err(Errno::EEXIST));
+        assert_eq!(tree.remove(ROOT, "d".as_ref(), true), Err(Errno::ENOTEMPTY));
+        assert_eq!(tree.remove(directory, "f".as_ref(), true), Err(Errno::ENOTDIR));
+        assert_eq!(tree.find(file_in_it, "x".as_ref()), Err(Errno::ENOTDIR));
+        assert_eq!(tree.content(directory).err(), Some(Errno::EISDIR));
     }
 }

@@ -149,7 +149,7 @@ impl ClientHost {
         };
         let http = Rc::new(Http::new(format!("http://{}:{PORT}", self.signer).parse()?, &settings)?);
         let mut epochs = tokio::time::interval(self.steady_epoch.unwrap_or(EPOCH));
-        for epoch in FIRST_EPOCH.. {
+        for epoch in FIRST_EPOCH..=u64::MAX {
             epochs.tick().await;
             self.duties.borrow_mut().newest_epoch = epoch;
             self.duties.borrow().votes.began(epoch, now());

@@ -281,7 +281,7 @@ impl Watchdog {
         if !is_clear && now.since(since) < KILLING_IS_SHORT {
             return Ok(());
         }
-        self.clearing_since = Some(since).filter(|_| !is_clear);
+        self.clearing_since = (!is_clear).then_some(since);
         let blocked =
             |hook| Report::Hook { hook, worked: false, how: "a hook process outlives SIGKILL".to_owned() };
         if let Some((hook, status)) = self.hook_exit.take() {

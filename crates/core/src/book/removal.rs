@@ -76,7 +76,7 @@ impl Book {
     /// counts like an approval.
     pub(super) fn continue_removed(&mut self, key: KeyId, record: &mut KeyRecord) {
         if !self.old_rules().lacks_removal {
-            record.unused = Some(Unused::Yes).filter(|_| !record.watermark.may_repeat());
+            record.unused = (!record.watermark.may_repeat()).then_some(Unused::Yes);
         }
         if let Some(Trace { epoch, version }) = self.removed.remove(&key) {
             (record.epoch, record.version) = (record.epoch.max(epoch), version.saturating_add(1));

@@ -22,7 +22,7 @@ use k256::ecdsa::signature::hazmat::PrehashVerifier as _;
 use k256::ecdsa::{self, RecoveryId};
 use ripemd::Ripemd160;
 use sha2::{Digest as _, Sha256};
-use sha3::Keccak256;
+use sha3::{Digest as _, Keccak256};
 
 /// Longest generic public key. A BLS key in G2 has this length.
 pub const GENERIC_KEY_BYTES_MAX: usize = 96;

@@ -129,8 +129,7 @@ impl Watermark {
         let floor_height = self.record.floor_height;
         if self.record.votes.is_some() {
             // The guard cluster has a position for each kind. Its floor here is above all of them.
-            return Some(Excess::Height(self.reach_height()))
-                .filter(|_| self.reach_height() > guard.floor_height);
+            return (self.reach_height() > guard.floor_height).then_some(Excess::Height(self.reach_height()));
         }
         let approved = guard.approved;
         let newest = self.record.all_marks().max_by_key(Mark::exact).filter(|newest| {

@@ -93,7 +93,7 @@ fn damage_to_one_page_never_brings_an_older_record_back() {
     let mut damaged = whole.clone();
     damaged[third..third + 2 * PAGE_BYTES].fill(0);
     assert!(replay(&damaged, SMALL, Cut::MayBeACrash).unwrap_err().contains("unreadable data"));
-    damaged.truncate(0);
+    damaged.clear();
     assert!(replay(&damaged, SMALL, Cut::MayBeACrash).unwrap_err().contains("beginning"));
 }
 

@@ -111,7 +111,8 @@ impl LeasedSigner {
             self.health.begin_wait(wait);
         }
         // A heartbeat would delay the approval. So a holder reports the request with its answer, others do it now.
-        let unreported = Some(self.health.asked_later(position)).filter(|_| self.may_sign());
+        let report = self.health.asked_later(position);
+        let unreported = self.may_sign().then_some(report);
         let found = match self.sign_at_once(&request).await {
             Some(found) => found,
             None => {

@@ -68,7 +68,7 @@ impl DiskProbe {
     }
 
     pub(crate) async fn run(&self) {
-        for number in 0_u64.. {
+        for number in 0..=u64::MAX {
             let _is_due = tokio::time::timeout(PROBE_EVERY, self.stopwatch.wanted()).await;
             self.probe(number).await;
         }

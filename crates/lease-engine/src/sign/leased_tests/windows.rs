@@ -100,7 +100,7 @@ async fn a_window_whose_end_is_not_on_disk_is_not_used() {
 #[tokio::test]
 async fn only_a_refusal_about_the_lease_or_the_key_ends_a_window() {
     for rule in ENDING.into_iter().chain([Rule::JumpBounded]) {
-        let left = Some(9).filter(|_| !ENDING.contains(&rule));
+        let left = (!ENDING.contains(&rule)).then_some(9);
         let world = World::in_window().await;
         world.guard.script_reserve(ReserveAnswer::Deny(rule));
         world.sign(7, 1).await.unwrap();

@@ -98,7 +98,7 @@ pub(super) fn try_take(free: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
 
 fn add_within(count: &AtomicUsize, more: usize, most: usize) -> bool {
     let add = |now: usize| now.checked_add(more).filter(|sum| *sum <= most);
-    count.fetch_update(Ordering::AcqRel, Ordering::Acquire, add).is_ok()
+    count.try_update(Ordering::AcqRel, Ordering::Acquire, add).is_ok()
 }
 
 impl Account {

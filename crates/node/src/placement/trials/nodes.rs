@@ -30,7 +30,7 @@ impl NodeTrials {
     pub(super) async fn watch(&self) -> Infallible {
         // The only voter has no place to move to. The trials of keys show if it is slow.
         if self.executor.cluster.other_voters().is_empty() {
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
 
         // The last leader may have been slow.
