@@ -125,29 +125,25 @@ fn read(root: &Path, file: &str) -> Result<String, String> {
 
 /// Copies the dependencies that were already built for the tests, so that they are not built twice.
 pub(crate) fn borrow_dependencies(built: &Path, target: &Path) -> Outcome<()> {
-    for part in ["build", ".fingerprint", "deps"] {
-        let (from, to) = (built.join(part), target.join(part));
-        let Ok(entries) = std::fs::read_dir(&from) else { continue };
-        std::fs::create_dir_all(&to)?;
-        let mut missing = Vec::new();
-        for entry in entries {
-            let name = entry?.file_name().into_string().map_err(|name| format!("{name:?} is no text"))?;
-            let of_library = part != "deps" || name.contains('.');
-            let krate = name.strip_prefix("lib").unwrap_or(&name);
-            let is_ours = OURS.iter().any(|ours| krate.starts_with(ours));
-            if of_library && !is_ours && !to.join(&name).exists() {
-                missing.push(name);
-            }
+    let (from, to) = (built.join("build"), target.join("build"));
+    let Ok(packages) = std::fs::read_dir(&from) else { return Ok(()) };
+    std::fs::create_dir_all(&to)?;
+
+    let mut missing = Vec::new();
+    for package in packages {
+        let name = package?.file_name().into_string().map_err(|name| format!("{name:?} is no text"))?;
+        if !OURS.iter().any(|ours| name.starts_with(ours)) && !to.join(&name).exists() {
+            missing.push(name);
         }
-        for names in missing.chunks(500) {
-            // With their times, so that cargo recognizes them as current. Libraries are large and never written to, so
-            // they are linked.
-            let how = if part == "deps" { "-al" } else { "-a" };
-            let copied = Command::new("cp").arg(how).args(names).arg(&to).current_dir(&from).status()?;
-            if !copied.success() {
-                return Err(format!("{} could not be copied ({copied})", from.display()).into());
-            }
-        }
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+
+    // With their times, so that cargo recognizes them as current.
+    let copied = Command::new("cp").arg("-a").args(missing).arg(&to).current_dir(&from).status()?;
+    if !copied.success() {
+        return Err(format!("{} could not be copied ({copied})", from.display()).into());
     }
     Ok(())
 }
