@@ -66,11 +66,21 @@ impl Server {
     }
 
     /// Like [`Self::start`], but closes its port after this number of connections.
-    pub fn start_for(
+    pub fn start_for(connections: usize, answer: impl FnMut(&Request) -> String + Send + 'static) -> Self {
+        Self::listen(0, connections, answer)
+    }
+
+    /// Like [`Self::start`], for a host with a network of its own.
+    pub fn start_at(port: u16, answer: impl FnMut(&Request) -> String + Send + 'static) -> Self {
+        Self::listen(port, usize::MAX, answer)
+    }
+
+    fn listen(
+        port: u16,
         connections: usize,
         mut answer: impl FnMut(&Request) -> String + Send + 'static,
     ) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
         let address = listener.local_addr().expect("a bound port");
         let requests = Arc::<Mutex<Vec<Request>>>::default();
         let ending = Arc::<AtomicBool>::default();

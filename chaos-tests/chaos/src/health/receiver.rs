@@ -12,6 +12,9 @@ use super::messages::Message;
 use super::watch::no_leader;
 use crate::world::World;
 
+/// The same on each guard node. With other addresses, the nodes would have different receivers, and each would send.
+const PROBLEMS_PORT: u16 = 7480;
+const INCIDENTS_PORT: u16 = 7481;
 /// An outside service pages after this time without a sign of life.
 const SILENCE: Duration = Duration::from_secs(25);
 /// A new leader sends the last messages of the previous one again, if the log does not show their delivery yet.
@@ -31,11 +34,14 @@ pub(super) struct Posts(Arc<Mutex<Vec<(Instant, Value)>>>);
 impl Receiver {
     /// Listens in the network of the calling thread. Returns the sections for a guard node there.
     pub(crate) fn listen(&self, with_incidents: bool) -> String {
-        let section = self.problems.listen();
+        let section = self.problems.listen(PROBLEMS_PORT);
         let mut text =
             format!("{section}severity = \"warning\"\n{section}format = \"heartbeat\"\nevery_seconds = 2\n");
         if with_incidents {
-            text += &format!("{}severity = \"warning\"\nincidents = true\n", self.incidents.listen());
+            text += &format!(
+                "{}severity = \"warning\"\nincidents = true\n",
+                self.incidents.listen(INCIDENTS_PORT)
+            );
         }
         text
     }
@@ -43,9 +49,9 @@ impl Receiver {
 
 impl Posts {
     /// Returns the start of a section.
-    fn listen(&self) -> String {
+    fn listen(&self, port: u16) -> String {
         let posts = Arc::clone(&self.0);
-        let server = Server::start(move |request| {
+        let server = Server::start_at(port, move |request| {
             posts.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), request.json()));
             response("204 No Content", "")
         });
