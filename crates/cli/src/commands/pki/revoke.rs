@@ -2,7 +2,7 @@
 
 use super::args::PkiRevokeArgs;
 use super::publish::{catch_up, cluster_of, publish};
-use super::renew::{RevokedView, revoke_serials, serials_to_revoke};
+use super::renew::{RevokedView, all_in, revoke_serials, serials_to_revoke};
 use super::show::revoked_of;
 use super::{parse_identity, random};
 use crate::base::error::{CliError, codes};
@@ -25,7 +25,11 @@ pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
     let serials = serials_to_revoke(args)?;
     if let Ok(Some(client)) = &cluster {
         let new = &serials - &revoked_of(&args.dir.join("ca.pem"))?;
-        check_quorum(client, &processes, &new).await?;
+        let certificates = all_in(&args.dir)?.into_iter().filter(|(_, facts)| new.contains(&facts.serial));
+        let owners: Vec<Identity> = certificates.filter_map(|(_, facts)| facts.owner.ok()).collect();
+        if let Some(id) = node_that_stops(&processes, &new, &owners) {
+            check_quorum(client, id).await?;
+        }
     }
 
     // The file comes first, so that a failure of the cluster loses no revocation.
@@ -42,17 +46,23 @@ fn serial_in_use(process: &v1::Process) -> Option<&String> {
     Some(&process.report.as_ref()?.certificate_serial)
 }
 
-/// A revocation cannot be taken back, so it must not stop a guard node that the quorum needs. It takes a grant,
-/// which lasts until the others see that the node is gone.
-async fn check_quorum(
-    client: &OperatorClient,
+/// The member that may use one of these certificates. A node that has just started lacks the reports of the others.
+fn node_that_stops(
     processes: &[v1::Process],
     serials: &BTreeSet<String>,
-) -> Result<(), CliError> {
-    let is_hit = |process: &&v1::Process| serial_in_use(process).is_some_and(|it| serials.contains(it));
-    let node = processes.iter().filter(|process| process.role == Role::Node.as_str()).find(is_hit);
-    let Some(id) = node.and_then(|node| node.name.parse().ok()) else { return Ok(()) };
+    owners: &[Identity],
+) -> Option<u64> {
+    let mut nodes = processes.iter().filter(|process| process.role == Role::Node.as_str());
+    let node = nodes.find(|node| match serial_in_use(node) {
+        Some(serial) => serials.contains(serial),
+        None => owners.iter().any(|owner| owner.role == Role::Node && owner.name == node.name),
+    })?;
+    node.name.parse().ok()
+}
 
+/// A revocation cannot be taken back, so it must not stop a guard node that the quorum needs. It takes a grant,
+/// which lasts until the others see that the node is gone.
+async fn check_quorum(client: &OperatorClient, id: u64) -> Result<(), CliError> {
     let request = v1::AskStopRequest {
         process: Some(Process::NodeId(id)),
         step: v1::StopStep::Hold.into(),
@@ -83,4 +93,25 @@ fn check_none_left(
     let problem =
         format!("{owner} uses the certificate {serial}, which this directory lacks: revoke it with --serial");
     Err(CliError::new(&codes::CERTIFICATES_PENDING, problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_report_of_another_certificate_shows_that_a_node_runs_on() {
+        let serials = BTreeSet::from(["0a".to_owned()]);
+        for (reported, owner, stops) in
+            [(Some("0a"), 2, Some(2)), (Some("0b"), 2, None), (None, 2, Some(2)), (None, 3, None)]
+        {
+            let report = reported.map(|serial| v1::ProcessReport {
+                certificate_serial: serial.to_owned(),
+                ..Default::default()
+            });
+            let node =
+                v1::Process { role: "node".to_owned(), name: "2".to_owned(), report, ..Default::default() };
+            assert_eq!(node_that_stops(&[node], &serials, &[Identity::node(owner)]), stops, "{reported:?}");
+        }
+    }
 }

@@ -314,7 +314,6 @@ fn two_people_take_away_neither_a_majority_nor_both_signers() {
     assert!(world.fails("cluster restart --node 2 --check", 1).contains("guard node 1 may stop already"));
 
     let revoke = "pki revoke --dir pki --role node --name 2";
-    until("the report", || world.process("2")["checks_in"] == true);
     assert!(world.fails(revoke, 1).contains("nothing is revoked, because guard node 2 would stop"));
     world.nodes.retain(|id, _| *id == 2);
     assert!(world.fails(revoke, 1).contains("nothing is revoked"));
@@ -329,6 +328,7 @@ fn a_signer_that_would_not_start_again_gets_no_grant() {
     world.sign_next();
     let check = "cluster restart --signer beta --check";
     until("the grant", || world.run(check).status.success());
+    until("beta to run", || world.process("beta")["checks_in"] == true);
 
     world.edit("beta/signer.toml", |text| format!("regoin = 'far'\n{text}"));
     until("the cause", || world.process("beta")["start_error"].to_string().contains("regoin"));
@@ -365,7 +365,6 @@ fn an_old_copy_of_the_ca_revokes_what_another_has_issued() {
 fn two_revocations_at_once_take_away_no_majority() {
     let world = World::with_key(Kind::Ed25519, 3);
     until("all to be in order", || world.run("cluster restart --node 1 --check").status.success());
-    until("the reports", || ["1", "3"].iter().all(|id| world.process(id)["checks_in"] == true));
 
     let start = |id| world.command(&format!("pki revoke --dir pki --role node --name {id}")).spawn().unwrap();
     let exits = [1, 3].map(start).map(|mut revoking| revoking.wait().unwrap().code());
