@@ -45,15 +45,20 @@ fn libraries_of_signer(root: &Path) -> Outcome<Vec<String>> {
     for line in run_to_end(cargo().args(build).current_dir(root))?.lines() {
         let message: Value = serde_json::from_str(line)?;
         let Ok(files) = json::array(&message, "/filenames") else { continue };
-        let Some(file) = files.iter().filter_map(Value::as_str).find(|file| file.ends_with(".rlib")) else {
-            continue;
-        };
         let name = json::text(&message, "/target/name")?;
-        if name.starts_with("interlock_") && dependencies.contains(&format!("\n{} =", name.replace('_', "-")))
-        {
-            let directory = Path::new(file).parent().ok_or("a library has no directory")?;
+        let is_direct = name.starts_with("interlock_")
+            && dependencies.contains(&format!("\n{} =", name.replace('_', "-")));
+
+        // Each library has a directory of its own, and can have its metadata in a second file.
+        for file in files.iter().filter_map(Value::as_str).map(Path::new) {
+            if !file.extension().is_some_and(|it| it == "rlib" || it == "rmeta" || it == "so") {
+                continue;
+            }
+            let directory = file.parent().ok_or("a library has no directory")?;
             arguments.insert(format!("-Ldependency={}", directory.display()));
-            arguments.insert(format!("--extern={name}={file}"));
+            if is_direct {
+                arguments.insert(format!("--extern={name}={}", file.display()));
+            }
         }
     }
     Ok(arguments.into_iter().collect())

@@ -12,17 +12,19 @@ const CHAOS: &str = env!("CARGO_BIN_EXE_interlock-chaos");
 
 /// Checks that `program` has no symbol of these crates. `larger` must have them, or the search would prove nothing.
 fn assert_lacks(program: &str, larger: &str, crates: &[&str]) {
+    let (own, of_larger) = (symbols(program), symbols(larger));
     for name in crates {
-        // A symbol has the name of its crate behind the length of that name.
-        let symbol = format!("{}{name}", name.len());
-        assert!(contains(larger, &symbol), "{symbol} proves nothing");
-        assert!(!contains(program, &symbol), "{program} contains {name}");
+        let path = format!("{name}::");
+        assert!(of_larger.contains(&path), "{name} proves nothing");
+        assert!(!own.contains(&path), "{program} contains {name}");
     }
 }
 
-fn contains(program: &str, symbol: &str) -> bool {
-    let found = Command::new("grep").args(["--quiet", "--text", "--fixed-strings", symbol, program]).status();
-    found.unwrap().success()
+/// A mangled name also has the crate that first used a generic function of another one.
+fn symbols(program: &str) -> String {
+    let listed = Command::new("nm").args(["--demangle", program]).output().unwrap();
+    assert!(listed.status.success(), "nm {program}");
+    String::from_utf8(listed.stdout).unwrap()
 }
 
 #[test]
