@@ -1,5 +1,6 @@
 //! A connection that other code can close, if a certificate of the connection is revoked.
 
+use crate::refusal;
 use crate::watched::{Watch, Watched};
 use futures::task::AtomicWaker;
 use interlock_host::Mutex;
@@ -65,6 +66,10 @@ impl Watch for Arc<Open> {
         // Register before the check: if the connection is closed afterwards, this task is woken.
         self.waker.register(cx.waker());
         self.before_write()
+    }
+
+    fn explain(&self, error: io::Error) -> io::Error {
+        refusal::explain(error)
     }
 
     fn before_write(&self) -> io::Result<()> {

@@ -23,6 +23,7 @@ mod handshake;
 mod kept;
 mod material;
 mod owner;
+mod refusal;
 mod renew;
 mod request;
 #[cfg(any(test, feature = "test-ca"))]

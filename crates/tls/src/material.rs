@@ -11,6 +11,7 @@ use crate::files::{Contents, TlsFiles};
 use crate::guarded::{AllOpen, Guarded, Open};
 use crate::kept::{KEPT_FILE, Kept, KeptFile};
 use crate::owner::CertificateFacts;
+use crate::refusal;
 use crate::request::{Csr, RequestError, new_key};
 use crate::trust::{AuthorityList, Trust};
 use interlock_host::Mutex;
@@ -354,7 +355,13 @@ impl TlsMaterial {
             Speaks::Http2 => &current.server,
             Speaks::Http1 => &current.server_http1,
         };
-        let stream = TlsAcceptor::from(Arc::clone(config)).accept(stream).await?;
+        let stream = match TlsAcceptor::from(Arc::clone(config)).accept(stream).into_fallible().await {
+            Ok(stream) => stream,
+            Err((error, stream)) => {
+                refusal::deliver(&error, stream).await;
+                return Err(error);
+            }
+        };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let open = Open::new(chain.iter().cloned().map(CertificateDer::into_owned).collect(), None);
         self.register(&current, &open)?;

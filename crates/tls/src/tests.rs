@@ -283,9 +283,10 @@ fn an_authority_that_comes_back_brings_no_older_list() {
 pub(crate) async fn connect(server: &TlsMaterial, client: &TlsMaterial) -> Result<(), String> {
     let (near, far) = tokio::io::duplex(64 * 1024);
     let name = server.identity().dns_name().try_into().unwrap();
-    let (accepted, connected) = tokio::join!(server.accept(far, Speaks::Http2), client.connect(name, near));
+    let connect_and_close = async { client.connect(name, near).await.map(drop) };
+    let (accepted, connected) = tokio::join!(server.accept(far, Speaks::Http2), connect_and_close);
     accepted.map_err(|error| format!("server: {error}"))?;
-    connected.map(drop).map_err(|error| format!("client: {error}"))
+    connected.map_err(|error| format!("client: {error}"))
 }
 
 #[tokio::test]

@@ -13,6 +13,11 @@ pub trait Watch: Unpin {
 
     fn after_read(&mut self, _bytes: usize) {}
 
+    /// Can replace the error of a read by a clearer one.
+    fn explain(&self, error: io::Error) -> io::Error {
+        error
+    }
+
     fn before_write(&self) -> io::Result<()> {
         Ok(())
     }
@@ -40,7 +45,8 @@ impl<S: AsyncRead + Unpin, W: Watch> AsyncRead for Watched<S, W> {
     ) -> Poll<io::Result<()>> {
         self.watch.before_read(cx)?;
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))
+            .map_err(|error| self.watch.explain(error))?;
         self.watch.after_read(buffer.filled().len() - before);
         Poll::Ready(Ok(()))
     }
