@@ -30,6 +30,7 @@ use interlock_health::incident::{Change, Notice, Notifier, Open, Style};
 use interlock_store::{Applied, AppliedEntry};
 use link::Link;
 use message::{Message, Post, PostsInFlight};
+use news::TeamNames;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
@@ -73,6 +74,7 @@ struct AlarmPoster {
     posts: mpsc::Sender<Post>,
     metrics: Arc<WebhookMetrics>,
     settings: Webhook,
+    team_names: TeamNames,
     /// Its index among the receivers.
     receiver: usize,
     /// For the leadership after this number of step-downs.
@@ -99,8 +101,10 @@ impl AlarmPoster {
         settings: &Webhook,
         messages_max: usize,
     ) -> Self {
-        let leaderless = settings
-            .as_audience(|audience| Notifier::new(&alarms.leaderless.lock(), audience, Instant::now()));
+        let team_names = TeamNames::default();
+        let leaderless = settings.as_audience(&team_names, |audience| {
+            Notifier::new(&alarms.leaderless.lock(), audience, Instant::now())
+        });
         Self {
             receiver: alarms.add_receiver(),
             cluster,
@@ -108,6 +112,7 @@ impl AlarmPoster {
             posts,
             metrics,
             settings: settings.clone(),
+            team_names,
             notifier: None,
             leaderless,
             stand_in: None,
@@ -152,11 +157,12 @@ impl AlarmPoster {
     }
 
     fn look_at(&mut self, keys: &[KeyId], text: &str) {
-        let halts = &mut self.halts;
-        let mut news: Vec<Message> = self
-            .cluster
-            .state
-            .read(|applied| keys.iter().flat_map(|key| halts.look(&applied.state, *key, text)).collect());
+        let mut news: Vec<Message> = self.cluster.state.read(|Applied { state, .. }| {
+            for record in keys.iter().filter_map(|key| state.key(*key)) {
+                self.team_names.update(record);
+            }
+            keys.iter().flat_map(|key| self.halts.look(state, *key, text)).collect()
+        });
         news.retain(|message| {
             let severity = match message.topic() {
                 // A pager gets the incident of a frozen key instead.
@@ -164,7 +170,7 @@ impl AlarmPoster {
                 "frozen" => Severity::Critical,
                 _ => Severity::Warning,
             };
-            self.settings.wants(severity, message.key.as_deref())
+            self.settings.wants(severity, message.key.as_deref().map(|key| self.team_names.of(key)))
         });
         self.add_messages(news);
     }
@@ -195,7 +201,9 @@ impl AlarmPoster {
         let now = Instant::now();
         if self.posts.capacity() > 0 {
             let open = self.alarms.leaderless.lock().clone();
-            let news = self.settings.as_audience(|audience| self.leaderless.tick(&open, audience, now));
+            let news = self
+                .settings
+                .as_audience(&self.team_names, |audience| self.leaderless.tick(&open, audience, now));
             self.send(Post { messages: self.messages(news), ..self.new_post() });
         }
         let messages = if self.cluster.raft.is_leader() {
@@ -220,8 +228,9 @@ impl AlarmPoster {
         let alarms = &self.alarms;
         let step_downs = alarms.step_downs();
         if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {
-            let notifier =
-                self.settings.as_audience(|audience| alarms.with_incidents(|it| it.notifier(audience, now)));
+            let notifier = self.settings.as_audience(&self.team_names, |audience| {
+                alarms.with_incidents(|it| it.notifier(audience, now))
+            });
             self.notifier = notifier.map(|notifier| (step_downs, notifier));
         }
 
@@ -230,7 +239,8 @@ impl AlarmPoster {
         let open = alarms.with_incidents(|it| Arc::clone(it.logged()));
         let (Some((_, notifier)), Some(open)) = (&mut self.notifier, open) else { return Vec::new() };
 
-        let news = self.settings.as_audience(|audience| notifier.tick(&open, audience, now));
+        let news =
+            self.settings.as_audience(&self.team_names, |audience| notifier.tick(&open, audience, now));
         if news.is_empty() && self.unsent.is_empty() && self.posts_in_flight.is_empty() {
             alarms.with_incidents(|incidents| incidents.set_delivered(self.receiver, &open));
         }
@@ -240,7 +250,7 @@ impl AlarmPoster {
     /// The receiver may have got none of the open alarms.
     fn messages_for_leader(&mut self, now: Instant) -> Vec<Message> {
         let open = self.alarms.known();
-        let news = self.settings.as_audience(|audience| {
+        let news = self.settings.as_audience(&self.team_names, |audience| {
             let notifier =
                 self.stand_in.get_or_insert_with(|| Notifier::new(&Open::default(), audience, now));
             notifier.tick(&open, audience, now)

@@ -2,9 +2,27 @@
 
 use super::message::Message;
 use crate::config::{Format, Webhook};
-use interlock_core::{KeyName, KeyState, State};
+use interlock_core::{KeyName, KeyRecord, KeyState, State};
 use interlock_health::incident::{Audience, Change, Notice, Style};
 use interlock_health::{Kind, Severity, Subject};
+use std::collections::BTreeMap;
+
+/// The keys that have passed to another team. Filters match their new names, as limited certificates do.
+#[derive(Default)]
+pub(super) struct TeamNames(BTreeMap<String, String>);
+
+impl TeamNames {
+    pub(super) fn update(&mut self, record: &KeyRecord) {
+        match &record.team_name {
+            Some(team_name) => self.0.insert(record.name.to_string(), team_name.to_string()),
+            None => self.0.remove(record.name.as_str()),
+        };
+    }
+
+    pub(super) fn of<'a>(&'a self, key: &'a str) -> &'a str {
+        self.0.get(key).map_or(key, String::as_str)
+    }
+}
 
 impl Webhook {
     pub(super) fn style(&self) -> Style {
@@ -16,8 +34,9 @@ impl Webhook {
         }
     }
 
-    pub(super) fn as_audience<T>(&self, call: impl FnOnce(&Audience<'_>) -> T) -> T {
-        let wants = |severity, keys: &[KeyName]| self.wants(severity, keys.iter().map(KeyName::as_str));
+    pub(super) fn as_audience<T>(&self, names: &TeamNames, call: impl FnOnce(&Audience<'_>) -> T) -> T {
+        let wants =
+            |severity, keys: &[KeyName]| self.wants(severity, keys.iter().map(|key| names.of(key.as_str())));
         call(&Audience { style: self.style(), every: self.every(), wants: &wants })
     }
 }

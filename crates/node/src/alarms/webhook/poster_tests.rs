@@ -84,6 +84,30 @@ async fn changes_in_entries_that_were_missed_are_told_with_the_next_one() {
 }
 
 #[tokio::test]
+async fn the_messages_of_a_key_follow_it_to_its_new_team() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    let team_name = "green-juno".parse().unwrap();
+    node.apply(key, Action::SetTeam { expected_version: 1, team_name, reason: reason("sold") }).await;
+    raise(&node, key).await;
+
+    let mut teams = ["key-*", "green-*"].map(|pattern| {
+        let (mut poster, waiting) = poster(&node);
+        poster.settings.keys = Some(vec![pattern.to_owned()]);
+        (poster, waiting)
+    });
+    node.apply(key, freeze(2)).await;
+    for (poster, _) in &mut teams {
+        poster.look_at_all().await;
+        poster.look().await;
+    }
+    assert_eq!(
+        teams.map(|(_, mut waiting)| told(&mut waiting)),
+        [vec![], vec!["alarm key-0", "key_frozen key-0"]]
+    );
+}
+
+#[tokio::test]
 async fn what_was_stopped_before_the_start_is_not_told_again_but_its_end_is() {
     let (node, all) = (LoneNode::leader().await, KeyId::of_cluster(CLUSTER));
     let keys = node.add_keys(2, Policy::default()).await;
