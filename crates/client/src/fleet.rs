@@ -7,6 +7,7 @@ use interlock_core::fleet::FLEET_RULES;
 use interlock_proto::v1;
 use interlock_proto::v1::fleet_client::FleetClient as Rpc;
 use interlock_tls::{CHECK_IN_EVERY, CheckIn, LOOK_EVERY, TlsMaterial};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -89,18 +90,21 @@ impl OperatorClient {
         self.call_fleet(ATTEMPT_TIMEOUT, request, call).await
     }
 
-    /// What the guard node with the newest state knows, also without a quorum. Empty: none answers.
+    /// What the guard node with the newest state knows, also without a quorum. A node of release 0.4.0 knows no
+    /// processes, so the next one is asked. Empty: none answers.
     pub async fn processes_of_any_node(&self) -> Vec<v1::Process> {
         let reports = self.node_status().await.into_iter();
-        let newest =
-            reports.filter_map(|report| Some((report.status.ok()?.applied_index, report.node_id))).max();
-        let Some(channel) = newest.and_then(|(_, id)| self.leader.channels().channel(id)) else {
-            return Vec::new();
-        };
+        let by_age: BTreeSet<(u64, u64)> =
+            reports.filter_map(|report| Some((report.status.ok()?.applied_index, report.node_id))).collect();
 
-        let mut rpc = Rpc::new(channel).max_decoding_message_size(LIST_BYTES_MAX);
-        let request = v1::ListFleetRequest { local: true, ..Default::default() };
-        within(ATTEMPT_TIMEOUT, rpc.list_fleet(request)).await.unwrap_or_default().processes
+        for channel in by_age.iter().rev().filter_map(|(_, id)| self.leader.channels().channel(*id)) {
+            let mut rpc = Rpc::new(channel).max_decoding_message_size(LIST_BYTES_MAX);
+            let request = v1::ListFleetRequest { local: true, ..Default::default() };
+            if let Ok(answer) = within(ATTEMPT_TIMEOUT, rpc.list_fleet(request)).await {
+                return answer.processes;
+            }
+        }
+        Vec::new()
     }
 
     /// Returns when the log has these lists.

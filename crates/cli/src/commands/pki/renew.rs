@@ -332,6 +332,12 @@ pub(crate) fn all_in(directory: &Path) -> Result<Vec<(PathBuf, CertificateFacts)
     Ok(all)
 }
 
+/// Like [`all_in`], for a task that the damaged file of another owner must not stop.
+pub(super) fn readable_in(directory: &Path) -> Result<impl Iterator<Item = CertificateFacts>, PkiError> {
+    let files = pem_files(directory)?.into_iter();
+    Ok(files.filter_map(|path| all_of(&path).ok()).flatten().map(|(_, facts)| facts))
+}
+
 fn pem_files(directory: &Path) -> Result<Vec<PathBuf>, PkiError> {
     let failed = |source| PkiError::Read { path: directory.to_owned(), source };
     let entries = std::fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());

@@ -2,12 +2,14 @@
 
 use super::args::PkiRevokeArgs;
 use super::publish::{catch_up, cluster_of, publish};
-use super::renew::{RevokedView, all_in, revoke_serials, serials_to_revoke};
+use super::renew::{RevokedView, readable_in, revoke_serials, serials_to_revoke};
 use super::show::revoked_of;
 use super::{parse_identity, random};
 use crate::base::error::{CliError, codes};
 use crate::base::output;
 use interlock_client::{OperatorClient, OperatorError};
+use interlock_core::fleet::Fleet;
+use interlock_health::stop::node_objection;
 use interlock_proto::v1::ask_stop_request::Process;
 use interlock_proto::{Identity, Role, v1};
 use std::collections::BTreeSet;
@@ -25,8 +27,8 @@ pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
     let serials = serials_to_revoke(args)?;
     if let Ok(Some(client)) = &cluster {
         let new = &serials - &revoked_of(&args.dir.join("ca.pem"))?;
-        let certificates = all_in(&args.dir)?.into_iter().filter(|(_, facts)| new.contains(&facts.serial));
-        let owners: Vec<Identity> = certificates.filter_map(|(_, facts)| facts.owner.ok()).collect();
+        let certificates = readable_in(&args.dir)?.filter(|facts| new.contains(&facts.serial));
+        let owners: Vec<Identity> = certificates.filter_map(|facts| facts.owner.ok()).collect();
         if let Some(id) = node_that_stops(&processes, &new, &owners) {
             check_quorum(client, id).await?;
         }
@@ -70,13 +72,32 @@ async fn check_quorum(client: &OperatorClient, id: u64) -> Result<(), CliError> 
         reason: "revocation".to_owned(),
     };
     let objection = match client.ask_stop(request).await {
-        Ok(v1::AskStopResponse { objection: Some(objection), .. }) => objection,
-        Ok(_) => return Ok(()),
-        Err(OperatorError::Invalid { .. }) if client.is_before_fleet().await => return Ok(()),
-        Err(error) => error.to_string(),
+        Ok(answer) => answer.objection,
+        Err(OperatorError::Invalid { .. }) if client.is_before_fleet().await => {
+            let reports = client.node_status().await.into_iter();
+            objection_without_grants(id, &reports.filter_map(|report| report.status.ok()).collect::<Vec<_>>())
+        }
+        Err(error) => Some(error.to_string()),
     };
+    let Some(objection) = objection else { return Ok(()) };
     let problem = format!("nothing is revoked, because guard node {id} would stop: {objection}");
     Err(CliError::new(&codes::STOP_REFUSED, problem))
+}
+
+/// Rule version 9 has no grants, but its nodes already take a list at once. So the answers of the nodes decide.
+fn objection_without_grants(node: u64, answers: &[v1::NodeStatusResponse]) -> Option<String> {
+    let Some(newest) = answers.iter().max_by_key(|answer| answer.applied_index) else {
+        return Some("no guard node answers".to_owned());
+    };
+    let voters: BTreeSet<u64> = newest.members.iter().filter(|it| it.voter).map(|it| it.node_id).collect();
+
+    let trouble_of = |id: u64| match answers.iter().find(|answer| answer.node_id == id) {
+        Some(answer) if answer.admitted() && answer.leader_heard() => None,
+        Some(_) => Some("it starts, or has no leader".to_owned()),
+        None => Some("it does not answer".to_owned()),
+    };
+    let troubles = voters.iter().map(|id| (*id, trouble_of(*id))).collect();
+    node_objection(node, &[voters], &troubles, &Fleet::default())
 }
 
 /// A certificate that another copy of the CA has issued without the cluster shows only in a report. No signature proves
@@ -98,6 +119,27 @@ fn check_none_left(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_grants_only_admitted_voters_that_answer_count() {
+        let member = |node_id| v1::MemberStatus { node_id, voter: node_id <= 3, ..Default::default() };
+        let answer = |(node_id, admitted)| v1::NodeStatusResponse {
+            node_id,
+            admitted: Some(admitted),
+            leader_heard: Some(true),
+            members: (1..=4).map(member).collect(),
+            ..Default::default()
+        };
+        for (answers, may_stop) in [
+            (vec![(2, true), (3, true)], true),
+            (vec![(1, true), (2, true), (4, true)], false),
+            (vec![(1, true), (2, true), (3, false)], false),
+            (vec![], false),
+        ] {
+            let answers: Vec<_> = answers.into_iter().map(answer).collect();
+            assert_eq!(objection_without_grants(1, &answers).is_none(), may_stop, "{answers:?}");
+        }
+    }
 
     #[test]
     fn only_a_report_of_another_certificate_shows_that_a_node_runs_on() {
