@@ -39,6 +39,8 @@ jobs:
           go-version: "1.27"
           cache-dependency-path: xtask/cometbft/go.sum
           cache: ${{ contains(matrix.steps, 'chain') }}
+      # It reads .python-version.
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: rustup show active-toolchain
       - uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
         with:

@@ -40,6 +40,8 @@ jobs:
         with:
           go-version: "1.27"
           cache: false
+      # It reads .python-version.
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       # Installs Helm and Kubernetes for the test of the chart.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - uses: hashicorp/setup-terraform@dfe3c3f87815947d99a8997f908cb6525fc44e9e # v4.0.1
