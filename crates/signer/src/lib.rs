@@ -48,7 +48,7 @@ pub use interlock_keystores::{
     check_threshold, encrypt_key_file, join_share_files, old_shares, open_encrypted_key_file, public_half,
     sets_of, share_in, split_key_file,
 };
-pub use open::{KeyFailures, StartError, StateDirError, check_process, check_start};
+pub use open::{KeyFailures, StartError, StateDirError, check_process, check_start, watermark_files};
 pub use run::{
     CheckedSet, ReachError, ReloadError, Signer, SplitKeyError, check_reach, check_shares, make_shares,
     needs_restart,

@@ -5,11 +5,13 @@ use interlock_client::{CheckIn, LOOK_EVERY};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
 
-/// A start also needs other files. While the settings stay the same, only each sixth look checks those.
+/// A start also needs other files. While the settings stay the same, only the first look and each sixth check those.
 const LOOKS_PER_CHECK: u32 = 6;
 
 /// Equal for files with the same values, whatever their comments and their layout. The `[[guard]]` sections are left
 /// out, because a service follows them without a restart. `None`: a file cannot be read.
+///
+/// A start can take minutes, and a file can change meanwhile. So take the digest when the service reads its files.
 pub fn digest<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<String> {
     let mut hash = Sha256::new();
     for path in files {
@@ -22,20 +24,14 @@ pub fn digest<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<String> {
     Some(hex::encode(&hash.finalize()[..8]))
 }
 
-/// Reports these files as the running settings.
-pub fn report_running<'a>(check_in: &CheckIn, files: impl IntoIterator<Item = &'a Path>) {
-    let digest = digest(files);
-    check_in.change(|report| report.settings = digest);
-}
-
 /// Makes the checks of a start regularly, and after each change of the file, until the task is dropped.
 pub async fn report_start_errors(check_in: CheckIn, path: PathBuf, check: fn(&Path) -> Result<(), String>) {
-    let mut checked = digest([path.as_path()]);
+    let mut checked = None;
     let mut error: Option<String> = None;
-    for look in (1..=LOOKS_PER_CHECK).cycle() {
+    for look in (0..LOOKS_PER_CHECK).cycle() {
         tokio::time::sleep(LOOK_EVERY).await;
         let has_wrong_certificate = check_in.report().is_some_and(|it| it.certificate_error.is_some());
-        let is_due = look == LOOKS_PER_CHECK || error.is_some() || has_wrong_certificate;
+        let is_due = look == 0 || error.is_some() || has_wrong_certificate;
 
         // Read on another thread, because the disk of the file may hang.
         let (file, before) = (path.clone(), checked.clone());

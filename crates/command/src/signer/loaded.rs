@@ -24,6 +24,8 @@ pub(super) struct Loaded {
     had_chains: bool,
     /// The last good content of each file. `signer.toml` comes first.
     files: Vec<(PathBuf, Vec<KeyConfig>)>,
+    /// Of the files, when they were last read.
+    digest: Option<String>,
     problems: Vec<Problem>,
     /// Why running keys would not start again, if files have changed since the last reload.
     unloaded: Vec<String>,
@@ -59,6 +61,7 @@ impl Loaded {
             settings,
             had_chains: false,
             files: Vec::new(),
+            digest: None,
             problems: Vec::new(),
             unloaded: Vec::new(),
             watch: FileWatch::default(),
@@ -82,7 +85,7 @@ impl Loaded {
                 Some(()) = hangups.recv() => self.reload(signer).await,
                 () = self.watch.changed() => self.check_restart(signer),
                 () = tokio::time::sleep(RETRY_AFTER), if has_retries => self.retry(signer).await,
-                // The watch does not see the repair of a watermark.
+                // The watch does not see a repair that keeps the size of a watermark.
                 () = tokio::time::sleep(RETRY_AFTER), if !self.unloaded.is_empty() => self.check_restart(signer),
             }
         }
@@ -180,6 +183,7 @@ impl Loaded {
         config.check_key_count().map_err(|error| file.wrong(error.to_string()))?;
         self.watch =
             FileWatch::new(&config, file.directory(), files.iter().map(|(path, _)| path.clone()).collect());
+        self.digest = settings::digest(files.iter().map(|(path, _)| path.as_path()));
         self.files = files;
         Ok(config)
     }
@@ -237,7 +241,7 @@ impl Loaded {
     }
 
     fn report_settings(&self, signer: &Signer) {
-        settings::report_running(signer.check_in(), self.files.iter().map(|(path, _)| path.as_path()));
+        signer.check_in().change(|report| report.settings.clone_from(&self.digest));
     }
 
     fn report(&self, signer: &Signer) {

@@ -172,8 +172,9 @@ pub(crate) async fn run_signer(
         signer.shutdown().await;
         return ended;
     }
+    let running = settings::digest([path]);
     let signer = EthereumSigner::start(&config, tap).await.map_err(at_start)?;
-    settings::report_running(signer.check_in(), [path]);
+    signer.check_in().change(|report| report.settings = running);
     let keys = signer.key_count();
     logging::note(
         log_format,

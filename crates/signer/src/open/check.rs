@@ -49,12 +49,8 @@ pub(crate) fn check_files(
     let name = &section.name;
     let key = open_here(config, section).map_err(|source| StartError::Key { key: name.clone(), source })?;
 
-    let mut watermarks = vec![path_of(&config.state_dir, name)];
-    if matches!(section.place, KeyPlace::Share(_)) {
-        watermarks.push(share_path_of(&config.state_dir, name));
-    }
     let mut missing_watermark = None;
-    for path in watermarks {
+    for path in watermark_files(config, section) {
         // During a write of a running signer, the file can look damaged for a moment.
         let read = || read_record(disk, &path);
         match (read().or_else(|_| read()).or_else(|_| read()), &key) {
@@ -72,6 +68,15 @@ pub(crate) fn check_files(
         }
     }
     Ok(KeyFiles { key, missing_watermark })
+}
+
+/// The local watermarks that a start of this key needs.
+pub fn watermark_files(config: &SignerConfig, section: &KeyConfig) -> Vec<PathBuf> {
+    let mut files = vec![path_of(&config.state_dir, &section.name)];
+    if matches!(section.place, KeyPlace::Share(_)) {
+        files.push(share_path_of(&config.state_dir, &section.name));
+    }
+    files
 }
 
 fn open_here(config: &SignerConfig, section: &KeyConfig) -> Result<Option<StoredKey>, KeyError> {

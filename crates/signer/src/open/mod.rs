@@ -6,7 +6,7 @@ pub(crate) mod known_keys;
 pub(crate) mod noise_key;
 
 pub(crate) use check::check_files;
-pub use check::check_start;
+pub use check::{check_start, watermark_files};
 pub use interlock_lease_engine::start::StateDirError;
 pub(crate) use interlock_lease_engine::start::lock_state_dir;
 pub use keys::KeyFailures;

@@ -78,12 +78,13 @@ async fn start(named: Option<&Path>, log_format: LogFormat, end_with_stdin: bool
     survive_hangup().map_err(CommandError::Signals)?;
     logging::start(log_format);
     let path = ConfigKind::Agent.path(named).map_err(at_start)?;
+    let running = settings::digest([path.as_path()]);
     let (config, _) = read(&path).map_err(at_start)?;
     let mut step_down = signal(SignalKind::user_defined1()).map_err(CommandError::Signals)?;
     let mut agent = Box::pin(Agent::start(&config)).await.map_err(at_start)?;
     logging::note(log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
     let mut following = JoinSet::from_iter([guard_list::follow(path.clone(), agent.channels().clone())]);
-    settings::report_running(agent.check_in(), [path.as_path()]);
+    agent.check_in().change(|report| report.settings = running);
     let check = |path: &Path| read_and_check(path).map(drop).map_err(|error| error.to_string());
     following.spawn(settings::report_start_errors(agent.check_in().clone(), path, check));
     let shutdown = wait_for_shutdown(end_with_stdin);

@@ -124,6 +124,7 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
 async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Node.path(args.config.as_deref()).map_err(at_start)?;
+    let running = settings::digest([path.as_path()]);
     let (_, config) = read(&path).map_err(at_start)?;
     require_no_test_restore(&config.data_dir)?;
     let node_id = config.node_id;
@@ -131,7 +132,7 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     interlock_node::set_help_pages(include!(concat!(env!("OUT_DIR"), "/help_pages.rs")));
     // On the heap, because this future is large.
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
-    settings::report_running(node.check_in(), [path.as_path()]);
+    node.check_in().change(|report| report.settings = running);
     let _checking =
         JoinSet::from_iter([settings::report_start_errors(node.check_in().clone(), path, check_restart)]);
     let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);

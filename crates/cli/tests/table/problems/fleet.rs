@@ -27,6 +27,11 @@ impl World {
         all.as_array().unwrap().iter().find(|process| process["name"] == name).unwrap().clone()
     }
 
+    /// From then on, the process has read its files, so a change of them no longer fails its start.
+    fn wait_for_report(&self, name: &str) {
+        until(&format!("the report of {name}"), || self.process(name)["settings"].is_string());
+    }
+
     #[track_caller]
     fn fails(&self, line: &str, exit: i32) -> String {
         let output = self.run(line);
@@ -50,6 +55,7 @@ fn each_process_says_that_it_would_not_start_again() {
     for (kind, file) in [(Kind::Ed25519, "guard-1/node.toml"), (Kind::Identity, "alpha/signer.toml")] {
         let mut world = World::with_key(kind, 1);
         world.add_machine(ALPHA);
+        world.wait_for_report("alpha");
         let good = world.read(file);
         world.raises(&[Problem::WouldNotStart], |world| {
             world.edit(file, |text| format!("regoin = 'far'\n{text}"))
@@ -66,8 +72,29 @@ fn each_process_says_that_it_would_not_start_again() {
         });
         let alpha = world.process("alpha");
         assert!(alpha["start_error"].as_str().unwrap().contains("no CA in the CA file issued it"), "{alpha}");
-        assert!(alpha["settings"].is_string() && alpha["has_home"] == true, "{alpha}");
+        until("the home", || world.process("alpha")["has_home"] == true);
     }
+}
+
+/// The hook `verify` runs after the agent has read its file.
+#[test]
+fn a_file_that_changes_during_a_start_does_not_count_as_the_running_one() {
+    let mut world = World::with_key(Kind::Identity, 1);
+    world.install(ALPHA, "");
+    let change = format!("cd {:?}; ! test -e next.toml || mv next.toml alpha/signer.toml", world.files.home);
+    world.edit("alpha/signer.toml", |text| {
+        format!("{text}[hooks.verify]\ncommand = ['sh', '-c', '{change}']\n")
+    });
+    world.start_machine(ALPHA);
+    world.wait_for_report("alpha");
+    let running = world.process("alpha")["settings"].clone();
+
+    world.machines[ALPHA].stop();
+    world.restart_nodes();
+    world.files.write("next.toml", &format!("regoin = 'far'\n{}", world.read("alpha/signer.toml"))).unwrap();
+    world.start_machine(ALPHA);
+    until("the cause", || world.process("alpha")["start_error"].to_string().contains("regoin"));
+    assert_eq!(world.process("alpha")["settings"], running);
 }
 
 #[test]
@@ -183,6 +210,25 @@ fn a_revocation_without_the_cluster_is_no_success() {
     let revoke = "pki revoke --dir pki --role operator --name leaver";
     assert!(world.fails(revoke, 3).contains("IL-0013"));
     assert_eq!(world.json(&format!("{revoke} --offline"))["already"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_damaged_file_of_another_owner_stops_no_revocation_of_one_certificate() {
+    let world = World::with_key(Kind::Ed25519, 1);
+    world.person("leaver", "");
+    world.files.write("pki/signer-old.pem", "-----BEGIN CERTIFICATE-----\nAAAA").unwrap();
+    assert_eq!(world.json("pki revoke --dir pki --cert pki/operator-leaver.pem")["in_force"], true);
+}
+
+#[test]
+fn a_revoked_person_is_told_so() {
+    let world = World::with_key(Kind::Ed25519, 1);
+    world.person("leaver", "");
+    world.must("pki revoke --dir pki --role operator --name leaver");
+    until("the cause", || {
+        let error = world.fails("key list --config leaver.toml", 3);
+        if error.contains("refuses our certificate: it is revoked") { Ok(()) } else { Err(error) }
+    });
 }
 
 /// A new host and one whose certificate has expired take the same way.
@@ -328,11 +374,18 @@ fn a_signer_that_would_not_start_again_gets_no_grant() {
     world.sign_next();
     let check = "cluster restart --signer beta --check";
     until("the grant", || world.run(check).status.success());
-    until("beta to run", || world.process("beta")["checks_in"] == true);
+    world.wait_for_report("beta");
 
-    world.edit("beta/signer.toml", |text| format!("regoin = 'far'\n{text}"));
-    until("the cause", || world.process("beta")["start_error"].to_string().contains("regoin"));
-    assert!(world.fails(check, 1).contains("it would not start again"));
+    for (file, cause) in [("beta/signer.toml", "regoin"), ("beta/state/val.watermark", "val.watermark")] {
+        let path = world.files.home.join(file);
+        let good = std::fs::read(&path).unwrap();
+        std::fs::write(&path, "regoin = 'far'").unwrap();
+        until("the cause", || world.process("beta")["start_error"].to_string().contains(cause));
+        assert!(world.fails(check, 1).contains("it would not start again"));
+
+        std::fs::write(&path, good).unwrap();
+        until("the grant", || world.run(check).status.success());
+    }
 }
 
 #[test]
@@ -356,7 +409,7 @@ fn an_old_copy_of_the_ca_revokes_what_another_has_issued() {
     let warning = renew.env("INTERLOCK_CONFIG", "pki/ca.pem").output().unwrap().stderr;
     assert!(String::from_utf8(warning).unwrap().contains("only this copy of the CA"));
     world.start_machine(ALPHA);
-    until("the report", || world.process("alpha")["checks_in"] == true);
+    world.wait_for_report("alpha");
     assert!(world.fails("pki revoke --dir old --role signer --name alpha", 3).contains("with --serial"));
     assert!(world.fails("pki revoke --dir old --role operator --name ops", 3).contains("your own"));
 }
