@@ -177,14 +177,19 @@ impl Life {
         (self.key.name, self.key.testnet_run) = ("val", Some(2));
         self.add_last_key(&[&self.key], "--never-signed")?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
-        self.key.nodes.iter_mut().try_for_each(Node::start)?;
+
+        // Without the plain validator, no block comes before the key votes. So one refused vote halts the chain, and a
+        // standby whose node is seconds ahead would cause one. That node starts last.
+        self.key.nodes[0].start()?;
         wait("a holder of the new run", || require(!self.show_key()?["holder"].is_null(), "no holder"))?;
-        // Without the plain validator, no block comes before the key votes.
         self.chain.relays.iter_mut().try_for_each(Node::start)?;
         let missed = self.blocks_until_vote(1)?;
         require(missed == 0, "the key did not sign height 1 again")?;
+
         self.plain.start()?;
+        self.key.nodes[1].start()?;
         wait_until_current(self.plain.rpc, self.relay())?;
+        wait_until_current(self.key.nodes[1].rpc, self.relay())?;
         Ok(missed)
     }
 
