@@ -39,6 +39,8 @@ case "${0##*/} $*" in
   polkadot* | sui-node* | aptos-node* | avalanchego* | monad-node* | hl-visor*) exec sleep infinity ;;
 esac
 
+# The agent runs `verify` in its own session, so the fault `kill` would end the agent.
+[ "${INTERLOCK_HOOK:-}" != verify ] || fault=none
 case $fault in
   hang) exec setsid sleep infinity ;;
   # The hook leads the session. A client that runs as another user can only fail.
