@@ -7856,6 +7856,9 @@ pub struct AskStopRequest {
     pub ticket: u64,
     #[prost(string, tag = "5")]
     pub reason: ::prost::alloc::string::String,
+    /// No start follows, so files that would prevent one are no objection.
+    #[prost(bool, tag = "6")]
+    pub stays_stopped: bool,
     #[prost(oneof = "ask_stop_request::Process", tags = "1, 2")]
     pub process: ::core::option::Option<ask_stop_request::Process>,
 }

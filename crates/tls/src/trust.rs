@@ -131,6 +131,11 @@ impl Trust {
         leaf.is_ok_and(|leaf| self.verifier.check_unrevoked(&leaf) == Err(CertificateError::Revoked))
     }
 
+    /// Whether a list of any of these CAs has this serial number.
+    pub fn revokes_serial(&self, serial: &str) -> bool {
+        self.lists.iter().any(|list| list.content.serials.contains(serial))
+    }
+
     /// One entry for each CA, with the entries of all its lists.
     pub fn by_authority(&self) -> Vec<AuthorityList> {
         let mut all = Vec::new();

@@ -95,6 +95,27 @@ fn the_list_only_grows_and_has_every_certificate_of_the_owner_and_no_other() {
 }
 
 #[test]
+fn revocations_at_once_in_one_directory_lose_none() {
+    let scratch = issued(&[]);
+    let serials: BTreeSet<String> = (0x10..0x30).map(|serial| format!("{serial:x}")).collect();
+    std::thread::scope(|scope| {
+        for serial in &serials {
+            scope.spawn(|| pki(&scratch, &format!("revoke --serial {}", *serial)));
+        }
+    });
+    assert_eq!(list(&scratch), (serials, 32));
+}
+
+#[test]
+fn only_a_serial_number_that_no_certificate_has_gets_a_warning() {
+    let scratch = issued(&[("signer", "alpha", 40)]);
+    for (serial, is_unknown) in [(facts(&scratch, "signer-alpha").serial, false), ("1b".to_owned(), true)] {
+        let ended = scratch.run(&format!("pki revoke --dir pki --serial {serial}"));
+        assert_eq!((ended.code, ended.stderr.contains("warning:")), (0, is_unknown), "{ended:?}");
+    }
+}
+
+#[test]
 fn only_certificates_that_end_soon_are_renewed_and_their_new_keys_fit() {
     let scratch = issued(&[("signer", "alpha", 20), ("signer", "beta", 32), ("viewer", "eyes", 20)]);
     // The old certificate of alpha is revoked, but not its present one.

@@ -147,7 +147,7 @@ pub(super) async fn publish(
 }
 
 fn is_revoked(tls: &TlsMaterial) -> bool {
-    tls.trust().by_authority().iter().any(|list| list.serials.contains(&tls.certificate().serial))
+    tls.trust().revokes_serial(&tls.certificate().serial)
 }
 
 fn unconfirmed(cause: &impl std::fmt::Display) -> CliError {

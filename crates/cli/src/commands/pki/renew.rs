@@ -17,6 +17,7 @@ use interlock_tls::{CertificateFacts, RevokedSerial, facts_of, is_issued_by, rev
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
 
@@ -248,6 +249,8 @@ pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, Option<String>)>
 }
 
 pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Result<RevokedView, CliError> {
+    // Two commands at once would each replace the list with one that lacks the entries of the other.
+    let _lock = lock(directory)?;
     let path = directory.join("ca.pem");
     let bundle = read_file(&path)?;
     let count = certificates_of(&path)?.len();
@@ -272,6 +275,12 @@ pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Re
     let text = without_lists(&bundle) + &sign_list(directory, &revoked, number + 1, now)?;
     replace_all(directory, &[NewFile { path, mode: 0o644, text: &text }]).map_err(PkiError::from)?;
     Ok(view)
+}
+
+/// Waits for other commands in this directory. The lock ends with the result.
+fn lock(directory: &Path) -> Result<File, PkiError> {
+    let locked = File::open(directory).and_then(|file| file.lock().map(|()| file));
+    locked.map_err(|source| PkiError::Read { path: directory.to_owned(), source })
 }
 
 pub(super) fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {

@@ -13,6 +13,7 @@ use interlock_health::stop::node_objection;
 use interlock_proto::v1::ask_stop_request::Process;
 use interlock_proto::{Identity, Role, v1};
 use std::collections::BTreeSet;
+use std::path::Path;
 
 pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
     let named = args.role.as_ref().zip(args.name.as_ref());
@@ -25,6 +26,9 @@ pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
     }
 
     let serials = serials_to_revoke(args)?;
+    if args.serial.is_some() {
+        warn_of_typo(&args.dir, &processes, &serials)?;
+    }
     if let Ok(Some(client)) = &cluster {
         let new = &serials - &revoked_of(&args.dir.join("ca.pem"))?;
         let certificates = readable_in(&args.dir)?.filter(|facts| new.contains(&facts.serial));
@@ -46,6 +50,23 @@ pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
 
 fn serial_in_use(process: &v1::Process) -> Option<&String> {
     Some(&process.report.as_ref()?.certificate_serial)
+}
+
+/// Another copy of the CA may have issued this number, so it is revoked all the same.
+fn warn_of_typo(
+    directory: &Path,
+    processes: &[v1::Process],
+    serials: &BTreeSet<String>,
+) -> Result<(), CliError> {
+    let in_use = processes.iter().filter_map(serial_in_use).cloned();
+    let known: BTreeSet<String> = readable_in(directory)?.map(|facts| facts.serial).chain(in_use).collect();
+    for serial in serials.difference(&known) {
+        output::note(&format!(
+            "warning: no certificate in {} has the serial number {serial}: check it for a typing error",
+            directory.display()
+        ));
+    }
+    Ok(())
 }
 
 /// The member that may use one of these certificates. A node that has just started lacks the reports of the others.
@@ -70,6 +91,7 @@ async fn check_quorum(client: &OperatorClient, id: u64) -> Result<(), CliError> 
         step: v1::StopStep::Hold.into(),
         ticket: u64::from_be_bytes(random()?),
         reason: "revocation".to_owned(),
+        stays_stopped: true,
     };
     let objection = match client.ask_stop(request).await {
         Ok(answer) => answer.objection,

@@ -145,12 +145,8 @@ impl Signing<'_> {
         loop {
             let mut missing = Vec::new();
             let processes = self.list().await?.processes;
-            for process in &processes {
-                let has_moved = process.report.is_none()
-                    && processes.iter().any(|other| {
-                        other.name == process.name && other.role == process.role && other.report.is_some()
-                    });
-                if let (false, Some(why)) = (has_moved, self.renew(process)?) {
+            for process in processes.iter().filter(|process| !is_former_home(process, &processes)) {
+                if let Some(why) = self.renew(process)? {
                     missing.push(format!("{} {} is not renewed: {why}", process.role, process.name));
                 }
             }
@@ -167,7 +163,9 @@ impl Signing<'_> {
     /// Returns why the process does not use a good certificate yet.
     fn renew(&mut self, process: &v1::Process) -> Result<Option<String>, CliError> {
         let Some(report) = &process.report else {
-            return Ok(Some("it does not run, is not connected, or has release 0.4.0".to_owned()));
+            let home = process.home.as_ref().map(|home| format!(" in {} on {}", home.state_dir, home.host));
+            let home = home.unwrap_or_default();
+            return Ok(Some(format!("it does not run{home}, is not connected, or has release 0.4.0")));
         };
         if !self.is_due(&report.certificate_serial, report.certificate_expires_at) {
             return Ok(None);
@@ -213,6 +211,14 @@ impl Signing<'_> {
     }
 }
 
+/// The agents of one host share a name, one for each key. So a home without a report may be that of a stopped agent,
+/// unless each key of that name has a process elsewhere.
+fn is_former_home(process: &v1::Process, all: &[v1::Process]) -> bool {
+    let namesakes = all.iter().filter(|other| (&other.role, &other.name) == (&process.role, &process.name));
+    let running = namesakes.filter(|other| other.report.is_some()).count();
+    process.report.is_none() && running >= process.team_names.len().max(1)
+}
+
 /// Lets another CA sign. The program gets the request on stdin, and the names as arguments.
 fn sign_with(program: &Path, csr: &Csr, owner: &Identity) -> Result<String, PkiError> {
     let failed = |reason: String| PkiError::Program { path: program.to_owned(), reason };
@@ -241,4 +247,21 @@ fn show(args: &PkiSignArgs, view: &SignView) -> Result<(), CliError> {
     let renewed = if args.all { "; no guard node, signer or agent is left to renew" } else { "" };
     output::note(&format!("{} certificate(s) signed{renewed}", view.signed.len()));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_running_agent_does_not_hide_a_stopped_one_with_its_name() {
+        for (keys, running, is_former) in [(1, 0, false), (1, 1, true), (2, 1, false), (2, 2, true)] {
+            let stopped = v1::Process { team_names: vec!["key".to_owned(); keys], ..Default::default() };
+            let reporting = v1::Process { report: Some(v1::ProcessReport::default()), ..stopped.clone() };
+            let all = [vec![stopped.clone()], vec![reporting.clone(); running]].concat();
+
+            assert_eq!(is_former_home(&stopped, &all), is_former, "{keys} keys, {running} running");
+            assert!(!is_former_home(&reporting, &all));
+        }
+    }
 }

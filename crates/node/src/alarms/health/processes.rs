@@ -56,13 +56,16 @@ pub(super) fn start_problems(monitor: &Monitor) -> Vec<Problem> {
     signers.filter_map(problem).collect()
 }
 
-/// The usual cause of a missing signer whose certificate has expired is that certificate.
+/// The usual cause of a missing signer whose certificate is revoked or has expired is that certificate.
 pub(super) fn explain_absence(monitor: &Monitor, problems: &mut [Problem]) {
     let now = unix_seconds(SystemTime::now());
     for problem in problems.iter_mut().filter(|problem| problem.kind == Kind::SignerDisconnected) {
         let Subject::Signer(name) = &problem.subject else { continue };
         let Ok(owner) = Identity::new(name.as_str(), Role::Signer) else { continue };
-        if monitor.admission.certificates.lock().get(&owner).is_some_and(|last| last.until < now) {
+        let Some(last) = monitor.admission.certificates.lock().get(&owner).cloned() else { continue };
+        if monitor.tls.trust().revokes_serial(last.serial.as_str()) {
+            problem.text += "; its last certificate is revoked";
+        } else if last.until < now {
             problem.text += "; its last certificate has expired";
         }
     }

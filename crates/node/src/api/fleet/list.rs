@@ -76,8 +76,15 @@ async fn processes(shared: &Shared) -> Vec<v1::Process> {
     let mut reports: BTreeMap<Process, Vec<Reported>> = BTreeMap::new();
     reports.extend(shared.membership().nodes().map(|(id, _)| (Process::Node(*id), Vec::new())));
     reports.extend(team_names.keys().map(|signer| (Process::Signer(signer.clone()), Vec::new())));
-    for reported in shared.sessions.check_ins.recent() {
+    let trust = shared.tls.trust();
+    for mut reported in shared.sessions.check_ins.recent() {
         let Some(process) = reported.process() else { continue };
+
+        // Its connections are closed, so it cannot report that itself.
+        if trust.revokes_serial(&reported.report.certificate_serial) {
+            reported.report.certificate_error = Some("its certificate is revoked".to_owned());
+        }
+
         let is_former_member = matches!(process, Process::Node(_)) && !reports.contains_key(&process);
         if !is_former_member {
             reports.entry(process).or_default().push(reported);

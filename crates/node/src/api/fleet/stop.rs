@@ -52,7 +52,9 @@ pub(super) async fn ask(
         Process::Node(id) => look_at_node(shared, network, *id, &fleet).await?,
         Process::Signer(name) => look_at_signer(shared, name, &fleet).await?,
     };
-    answer.objection = answer.objection.or_else(|| start_objection(shared, &process));
+    if answer.objection.is_none() && !request.stays_stopped {
+        answer.objection = start_objection(shared, &process);
+    }
     match fleet.grants.get(&process) {
         Some(held) if held.ticket == ticket => answer.objection = None,
         Some(held) => answer.objection = Some(format!("it may stop already ({})", held.reason)),
