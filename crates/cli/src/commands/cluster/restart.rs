@@ -57,7 +57,10 @@ pub(super) async fn run(args: &ClusterRestartArgs) -> Result<(), CliError> {
         // After a failure, the process can still be about to stop, as after `ssh HOST reboot`. So its grant stays.
         tokio::select! {
             result = restart.work_and_wait(&before) => result?,
-            signal = wait_for_shutdown(false) => return Err(restart.not_back(signal.map_err(CommandError::Signals)?)),
+            signal = wait_for_shutdown(false) => {
+                let signal = signal.map_err(CommandError::Signals)?;
+                return Err(restart.not_back(&format!("interrupted by {signal}; what your command has started may still run")));
+            }
         }
         if let Err(error) = restart.ask(StopStep::End).await {
             output::note(&format!("the grant expires within a minute: {error}"));
