@@ -172,6 +172,18 @@ pub async fn check_start(config: &AgentConfig, ask_guard: bool) -> Result<(), Ag
     Ok(())
 }
 
+/// Makes the checks of the next start, for an agent that runs with other settings or the same ones. What the guard
+/// cluster has accepted at the last start is not asked again.
+pub async fn check_restart(running: &AgentConfig, next: &AgentConfig) -> Result<(), AgentError> {
+    let lease_of = |config: &AgentConfig| (config.cluster_id, config.key.clone(), config.lease.ttl_ms);
+    check_start(next, lease_of(next) != lease_of(running) || next.tls.cert != running.tls.cert).await?;
+
+    if next.state_dir.canonicalize().ok() != running.state_dir.canonicalize().ok() {
+        take_lock(&next.state_dir)?;
+    }
+    Ok(())
+}
+
 fn open_certificate(config: &AgentConfig) -> Result<(TlsMaterial, SignerId), AgentError> {
     let tls = config.tls.load_with(KeptFile::of_service(&config.state_dir))?;
     let not_a_signer = || AgentError::NotASigner { found: tls.identity().to_string() };

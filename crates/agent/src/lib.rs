@@ -26,7 +26,7 @@ mod timeline;
 mod verify;
 mod watchdog;
 
-pub use agent::{Agent, AgentError, check_start};
+pub use agent::{Agent, AgentError, check_restart, check_start};
 pub use config::{AgentConfig, ConfigError, HookConfig, HooksConfig, ProcessConfig, UnitConfig};
 pub use control::ControlError;
 pub use fence::{FenceConfig, FencedUnit, fence, fence_recorded};

@@ -1,4 +1,5 @@
-//! Checks the hooks before an agent relies on them: their programs exist, and the hook `verify` accepts their settings.
+//! Checks the hooks and the validator before an agent relies on them: their programs exist, and the hook `verify`
+//! accepts the settings of the hooks.
 //!
 //! Only the hooks know what their settings mean. This module changes nothing, so it can run beside an agent.
 
@@ -15,21 +16,30 @@ use std::time::Duration;
 const READ_BYTES: u64 = 4_096;
 const VERIFY: &str = "hooks.verify.command";
 
-/// Checks the programs of all hooks, and runs `hooks.verify`. The error names the first hook that cannot work.
+/// Checks all programs, and runs `hooks.verify`. The error names the first setting that cannot work.
 pub fn verify_hooks(config: &AgentConfig) -> Result<(), ConfigError> {
+    // Otherwise, a standby would seem ready until its first failover.
+    if let Some(process) = &config.process
+        && let Some(program) = process.command.first()
+    {
+        let checked = check_program(program, process.directory.as_deref().unwrap_or(Path::new("")));
+        checked.map_err(|problem| ConfigError::Hook { field: "process.command".to_owned(), problem })?;
+    }
+
     let hooks = config.hooks.all().map(|(hook, config)| (format!("hooks.{hook}.command"), config));
     for (field, hook) in hooks.chain(config.hooks.verify.iter().map(|hook| (VERIFY.to_owned(), hook))) {
         let Some(program) = hook.command.first() else { return Err(ConfigError::NoProgram { field }) };
-        check_program(program).map_err(|problem| ConfigError::Hook { field, problem })?;
+        check_program(program, Path::new("")).map_err(|problem| ConfigError::Hook { field, problem })?;
     }
     let Some(verify) = &config.hooks.verify else { return Ok(()) };
     let problem = run(verify, config).unwrap_or_else(|error| Some(format!("cannot run it: {error}")));
     problem.map_or(Ok(()), |problem| Err(ConfigError::Hook { field: VERIFY.to_owned(), problem }))
 }
 
-fn check_program(program: &str) -> Result<(), String> {
+/// A relative path starts in `directory`.
+fn check_program(program: &str, directory: &Path) -> Result<(), String> {
     let places: Vec<PathBuf> = if program.contains('/') {
-        vec![program.into()]
+        vec![directory.join(program)]
     } else {
         let search_path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
         std::env::split_paths(&search_path).map(|directory| directory.join(program)).collect()

@@ -36,7 +36,8 @@ pub use enroll::{
 pub use ethereum::fuzzing;
 pub use ethereum::{
     EnrolledKeys, EthereumError, EthereumSigner, Newest, NotGuarded, Permissions, RefusedKey,
-    check_start_ethereum, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on, read_validator_marks,
+    check_restart_ethereum, check_start_ethereum, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on,
+    read_validator_marks,
 };
 pub use health::WatermarkLost;
 pub use http_server::HttpsError;

@@ -4,6 +4,7 @@ use crate::config::ConfigFile;
 use interlock_client::{CheckIn, LOOK_EVERY};
 use sha2::{Digest as _, Sha256};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// A start also needs other files. While the settings stay the same, only the first look and each sixth check those.
 const LOOKS_PER_CHECK: u32 = 6;
@@ -25,7 +26,12 @@ pub fn digest<'a>(files: impl IntoIterator<Item = &'a Path>) -> Option<String> {
 }
 
 /// Makes the checks of a start regularly, and after each change of the file, until the task is dropped.
-pub async fn report_start_errors(check_in: CheckIn, path: PathBuf, check: fn(&Path) -> Result<(), String>) {
+pub async fn report_start_errors(
+    check_in: CheckIn,
+    path: PathBuf,
+    check: impl Fn(&Path) -> Result<(), String> + Send + Sync + 'static,
+) {
+    let check = Arc::new(check);
     let mut checked = None;
     let mut error: Option<String> = None;
     for look in (0..LOOKS_PER_CHECK).cycle() {
@@ -34,7 +40,7 @@ pub async fn report_start_errors(check_in: CheckIn, path: PathBuf, check: fn(&Pa
         let is_due = look == 0 || error.is_some() || has_wrong_certificate;
 
         // Read on another thread, because the disk of the file may hang.
-        let (file, before) = (path.clone(), checked.clone());
+        let (file, before, check) = (path.clone(), checked.clone(), Arc::clone(&check));
         let looking = tokio::task::spawn_blocking(move || {
             let now = digest([file.as_path()]);
             (is_due || now != before).then(|| (now, check(&file).err()))

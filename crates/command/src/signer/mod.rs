@@ -21,7 +21,7 @@ use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
 use interlock_client::{Channels, CheckIn, KeptFile};
 use interlock_core::Position;
 use interlock_proto::Role;
-use interlock_signer::{Enrolled, EthereumSigner, Repinned, SignerConfig};
+use interlock_signer::{Enrolled, EthereumConfig, EthereumSigner, Repinned, SignerConfig};
 use loaded::Loaded;
 use serde::Serialize;
 use std::path::Path;
@@ -135,15 +135,18 @@ pub(crate) async fn enroll_ethereum(
 }
 
 /// Runs a signer until it is told to stop. It follows changes of the `[[guard]]` sections in the file `path`.
+///
+/// `of_options`: the options of Web3Signer, which replace the section `[ethereum]` of that file.
 pub(crate) async fn run_signer(
     path: &Path,
     config: SignerConfig,
+    of_options: Option<EthereumConfig>,
     args: &SignerStartArgs,
 ) -> Result<(), CommandError> {
     let (log_format, tap) = (args.log_format, args.signature_tap.as_deref());
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     logging::start_exporting(log_format, &args.export, "interlock-signer", &instance)?;
-    let check = if config.ethereum.is_some() { check_process } else { check_readable_process };
+    let check = move |path: &Path| check_restart(path, of_options.as_ref());
     let run = async |channels: Channels,
                      check_in: CheckIn,
                      lost: Pin<&mut dyn Future<Output = CommandError>>| {
@@ -194,16 +197,17 @@ pub(crate) async fn run_signer(
     ended
 }
 
-/// What every signer needs, without its keys.
-fn check_process(path: &Path) -> Result<(), String> {
-    let (file, mut config) = ConfigFile::read::<SignerConfig>(path).map_err(|error| error.to_string())?;
+/// What a signer needs besides its keys.
+fn check_restart(path: &Path, of_options: Option<&EthereumConfig>) -> Result<(), String> {
+    // `Loaded` or `permissions` reports a file that cannot be read, and one cause must raise one alarm.
+    let Ok((file, mut config)) = ConfigFile::read::<SignerConfig>(path) else { return Ok(()) };
     config.resolve_paths(file.directory());
-    interlock_signer::check_process(&config).map_err(|error| error.to_string())
-}
+    config.ethereum = of_options.cloned().or(config.ethereum);
 
-/// [`Loaded`] reports a file that cannot be read, and one cause must raise one alarm.
-fn check_readable_process(path: &Path) -> Result<(), String> {
-    if ConfigFile::read::<SignerConfig>(path).is_ok() { check_process(path) } else { Ok(()) }
+    match config.ethereum {
+        Some(_) => interlock_signer::check_restart_ethereum(&config).map_err(|error| error.to_string()),
+        None => interlock_signer::check_process(&config).map_err(|error| error.to_string()),
+    }
 }
 
 async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
@@ -214,7 +218,7 @@ async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
     if config.ethereum.is_some() {
         (_, config) = read(&path).map_err(at_start)?;
     }
-    run_signer(&path, config, args).await
+    run_signer(&path, config, None, args).await
 }
 
 /// Reads a `signer.toml`, without the checks of a start.

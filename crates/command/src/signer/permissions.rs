@@ -27,6 +27,7 @@ pub(super) async fn follow(
             Ok(read) => read,
             Err(error) => (FileWatch::of(vec![path.to_owned()]), Err(error.to_string())),
         };
+        signer.check_in().change(|report| report.key_error = permissions.as_ref().err().cloned());
         match permissions {
             Ok(permissions) => signer.set_permissions(permissions),
             Err(error) => {

@@ -134,6 +134,16 @@ pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> 
     Ok(ethereum.https.iter().try_for_each(|https| https.load().map(drop))?)
 }
 
+/// The checks that a running signer repeats. They read no key and no list of fee recipients, because those can be many.
+pub fn check_restart_ethereum(config: &SignerConfig) -> Result<(), EthereumError> {
+    let ethereum = config.check_ethereum()?;
+    check_process(config)?;
+    for path in ethereum.folders()?.iter().filter_map(|folder| folder.directory()) {
+        std::fs::read_dir(&path).map_err(|source| EthereumError::Folder { path, source })?;
+    }
+    Ok(ethereum.https.iter().try_for_each(|https| https.load().map(drop))?)
+}
+
 /// Opens the journal of local watermarks, and starts the thread that writes it.
 fn open_journal(
     disk: Arc<dyn Disk>,

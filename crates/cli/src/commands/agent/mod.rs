@@ -16,6 +16,7 @@ use interlock_proto::{Role, millis};
 use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
+use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -85,7 +86,7 @@ async fn start(named: Option<&Path>, log_format: LogFormat, end_with_stdin: bool
     logging::note(log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
     let mut following = JoinSet::from_iter([guard_list::follow(path.clone(), agent.channels().clone())]);
     agent.check_in().change(|report| report.settings = running);
-    let check = |path: &Path| read_and_check(path).map(drop).map_err(|error| error.to_string());
+    let check = move |path: &Path| check_restart(&config, path).map_err(|error| error.to_string());
     following.spawn(settings::report_start_errors(agent.check_in().clone(), path, check));
     let shutdown = wait_for_shutdown(end_with_stdin);
     tokio::pin!(shutdown);
@@ -118,16 +119,17 @@ struct TimelineView {
     ttl_ms: u64,
 }
 
-fn read_and_check(path: &Path) -> Result<(AgentConfig, Timeline), CliError> {
-    let (config, timeline) = read(path)?;
-    check_identity(path, &config.tls, KeptFile::of_service(&config.state_dir), &[Role::Signer])?;
-    interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
-    Ok((config, timeline))
+/// Call this on a thread that may block.
+fn check_restart(running: &AgentConfig, path: &Path) -> Result<(), CliError> {
+    let (next, _) = read(path)?;
+    Ok(Handle::current().block_on(interlock_agent::check_restart(running, &next))?)
 }
 
 fn check(named: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
     let path = ConfigKind::Agent.path(named)?;
-    let (config, timeline) = read_and_check(&path)?;
+    let (config, timeline) = read(&path)?;
+    check_identity(&path, &config.tls, KeptFile::of_service(&config.state_dir), &[Role::Signer])?;
+    interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
     for warning in config.warnings() {
         output::note(&format!("warning: {warning}"));
     }

@@ -2,6 +2,7 @@
 
 use super::{ALPHA, BETA, Problem};
 use crate::kinds::Kind;
+use crate::machine::LEASE_TTL_MS;
 use crate::world::{NODE_SETTINGS, PROGRAM, World};
 use interlock_testkit::http_server::{Server, response};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
@@ -386,6 +387,61 @@ fn a_signer_that_would_not_start_again_gets_no_grant() {
         std::fs::write(&path, good).unwrap();
         until("the grant", || world.run(check).status.success());
     }
+}
+
+/// Whatever ends a real start must show before the stop.
+#[test]
+fn an_agent_reports_each_setting_that_would_end_its_next_start() {
+    let mut world = World::with_key(Kind::Identity, 1);
+    world.add_machine(ALPHA);
+    world.add_machine(BETA);
+    world.wait_for_report("alpha");
+    world.wait_for_report("beta");
+
+    let good = world.read("beta/signer.toml");
+    for (from, to, cause) in [
+        ("key = 'val'", "key = 'vall'", "vall"),
+        (&format!("ttl_ms = {LEASE_TTL_MS}"), "ttl_ms = 9000", "must be equal"),
+        ("['sh', ", "['no-such-shell', ", "no-such-shell is missing"),
+        ("beta/state", "alpha/state", "another agent"),
+    ] {
+        assert!(good.contains(from), "{good}");
+        world.edit("beta/signer.toml", |_| good.replace(from, to));
+        until(cause, || world.process("beta")["start_error"].to_string().contains(cause));
+    }
+    world.edit("beta/signer.toml", |_| good);
+    until("the repair", || world.process("beta")["start_error"].is_null());
+}
+
+#[test]
+fn a_signer_of_ethereum_keys_reports_that_its_files_are_gone() {
+    let mut world = World::with_key(Kind::Ethereum, 1);
+    world.add_machine(ALPHA);
+    world.wait_for_report("alpha");
+
+    let good = world.read("alpha/signer.toml");
+    for (from, to) in [("[ethereum]\n", "[ethereum]\nfee_recipients_file = 'lost'\n"), ("/keys\"", "/lost\"")]
+    {
+        assert!(good.contains(from), "{good}");
+        world.edit("alpha/signer.toml", |_| good.replace(from, to));
+        until("the cause", || world.process("alpha")["start_error"].to_string().contains("lost"));
+        world.edit("alpha/signer.toml", |_| good.clone());
+        until("the repair", || world.process("alpha")["start_error"].is_null());
+    }
+}
+
+#[test]
+fn a_revoked_signer_is_named_and_a_typo_saves_no_guard_node_from_its_revocation() {
+    let mut world = World::with_key(Kind::Ed25519, 3);
+    world.add_machine(ALPHA);
+    world.wait_for_report("alpha");
+    world.must("pki revoke --dir pki --role signer --name alpha");
+    until("the list", || world.process("alpha")["start_error"].to_string().contains("is revoked"));
+    until("the problem", || world.json("status")["problems"].to_string().contains("certificate is revoked"));
+
+    world.edit("guard-3/node.toml", |text| format!("regoin = 'far'\n{text}"));
+    until("the typo", || world.process("3")["start_error"].to_string().contains("regoin"));
+    until("the revocation", || world.run("pki revoke --dir pki --role node --name 3").status.success());
 }
 
 #[test]
