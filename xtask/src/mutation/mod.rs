@@ -14,6 +14,7 @@ mod run;
 mod tree;
 mod weave;
 
+use crate::binaries::Binary;
 use crate::{Format, Outcome};
 pub(crate) use caught::any_passed;
 use caught::{Caught, Trials};
@@ -83,6 +84,20 @@ fn all() -> Outcome<Vec<(Layer, Plant)>> {
         plants.extend(plant::load(&layer.directory())?.into_iter().map(|plant| (layer, plant)));
     }
     Ok(plants)
+}
+
+/// Each bug must name a test that exists. Otherwise, a renamed test would be noticed only in the full tier.
+pub(crate) fn check_test_names(tests: &[(&Binary, &str)]) -> Outcome<()> {
+    let exists = |proof: &Proof| {
+        tests.iter().any(|(binary, name)| proof.is_in(binary) && name.contains(&proof.filter))
+    };
+    for (layer, plant) in all()? {
+        if let Some(proof) = plant.proofs.iter().find(|proof| !exists(proof)) {
+            let folder = layer.directory();
+            return Err(format!("no test matches `{proof}`; correct it in {}", folder.display()).into());
+        }
+    }
+    Ok(())
 }
 
 /// The numbers of the selected bugs.
@@ -163,6 +178,11 @@ mod tests {
             verdict(&[bug(nothing)]).unwrap_err();
         }
         verdict(&[same(Caught::Broken("b".to_owned()))]).unwrap_err();
+    }
+
+    #[test]
+    fn a_bug_without_its_test_is_an_error() {
+        assert!(check_test_names(&[]).unwrap_err().to_string().contains("no test matches"));
     }
 
     /// A fast check for each change, so that an outdated bug is found before it is planted again.

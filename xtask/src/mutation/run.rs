@@ -53,16 +53,20 @@ pub(super) fn build(tree: &Tree, proofs: &BTreeSet<&Proof>) -> Outcome<Built> {
     Ok(Built { binaries: binaries::build(&mut command, &selection)?, target: tree.target().to_owned() })
 }
 
-impl Built {
-    /// Runs a test with the bug of this number; zero for no bug.
-    pub(super) fn run(&self, proof: &Proof, number: usize) -> Outcome<Ended> {
-        let package = format!("#{}@", proof.package);
-        let name = match &proof.target {
+impl Proof {
+    pub(super) fn is_in(&self, binary: &Binary) -> bool {
+        let name = match &self.target {
             Target::Test(name) => Some(name),
             Target::Library => None,
         };
-        let is_it = |binary: &&Binary| binary.name.as_ref() == name && binary.package.contains(&package);
-        let binary = self.binaries.iter().find(is_it);
+        binary.name.as_ref() == name && binary.package.contains(&format!("#{}@", self.package))
+    }
+}
+
+impl Built {
+    /// Runs a test with the bug of this number; zero for no bug.
+    pub(super) fn run(&self, proof: &Proof, number: usize) -> Outcome<Ended> {
+        let binary = self.binaries.iter().find(|binary| proof.is_in(binary));
         let binary = binary.ok_or_else(|| format!("there is no test binary for {proof}"))?;
         // Write the output to a file. A pipe that is not read would block the process.
         let said = tempfile::NamedTempFile::new_in(&self.target)?;

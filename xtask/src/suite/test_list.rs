@@ -10,7 +10,7 @@ use interlock_testkit::program::{self, Profile};
 use super::job::Job;
 use super::tiers::{self, Tier};
 use crate::binaries::{self, Binary};
-use crate::{Outcome, cargo, workspace_root};
+use crate::{Outcome, cargo, mutation, workspace_root};
 
 /// Longest time of one test. It only ends a test that hangs.
 const LIMIT: Duration = Duration::from_secs(20 * 60);
@@ -40,6 +40,9 @@ impl TestList {
             tests.extend(list(index, binary)?);
         }
         tiers::check_rules(&tests.iter().map(|test| test.full_name.as_str()).collect::<Vec<_>>())?;
+        let named = tests.iter().filter_map(|test| Some((&binaries[test.binary], test.name.as_deref()?)));
+        mutation::check_test_names(&named.collect::<Vec<_>>())?;
+
         // Otherwise each test asks cargo for the program, and waits while another cargo builds something.
         let interlock = program::build("interlock", Profile::Dev)?;
         Ok(Self { binaries, tests, interlock })

@@ -55,12 +55,16 @@ pub(crate) fn one_in_each_state(guard: &FakeGuard, cluster: ClusterId, keys: [Ke
     let [active, frozen, _, both, retired] = keys;
     guard.freeze(frozen);
     guard.freeze(both);
-    change(guard, retired, |expected_version| Action::Retire { expected_version, reason: reason() });
+    retire(guard, retired);
     // A restore always changes the cluster. With two, it can be the present one again.
     restore_with_statements(guard, ClusterId([99; 16]));
     restore_with_statements(guard, cluster);
     lift_quarantine(guard, active);
     lift_quarantine(guard, frozen);
+}
+
+pub(crate) fn retire(guard: &FakeGuard, key: KeyId) {
+    change(guard, key, |expected_version| Action::Retire { expected_version, reason: reason() });
 }
 
 /// Waits for no report.

@@ -2,7 +2,7 @@
 
 use super::{RESTORED, World, names, reason};
 use crate::rig::CHAIN;
-use crate::states::{add_to_new_cluster, one_in_each_state};
+use crate::states::{add_to_new_cluster, one_in_each_state, retire};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{CLUSTER, new_state};
 use interlock_core::{Action, ClusterId};
@@ -174,4 +174,26 @@ async fn in_each_state_but_retired_a_repin_tells_the_cluster_what_a_key_may_have
     assert_eq!((names(&enrolled), refused.len()), (all.to_vec(), 0));
     assert_eq!(all.map(|name| world.reach_height(name)), [40, 40, 40, 40, 32]);
     assert_eq!(all.map(|name| world.durable(&format!("{name}.watermark")).0), [40; 5]);
+}
+
+/// Such a cluster takes no report. After an unfreeze, another signer would sign the heights that it lacks.
+#[tokio::test]
+async fn a_new_cluster_that_knows_less_is_trusted_only_for_a_retired_key() {
+    let world = World::of_three().await;
+    let backup = world.backup();
+    for name in ["val", "two", "three"] {
+        world.raise_floor(name, 40);
+    }
+    world.enroll().await;
+
+    add_to_new_cluster(&world.rig.guard, &backup, RESTORED);
+    world.rig.guard.freeze(world.id("two"));
+    retire(&world.rig.guard, world.id("three"));
+
+    let Repinned { refused, .. } = world.repin().await.unwrap();
+    assert!(
+        matches!(refused[..], [EnrollError::KnowsLess { .. }, EnrollError::KnowsLess { .. }]),
+        "{refused:?}"
+    );
+    assert_eq!(world.clusters(), [CLUSTER, CLUSTER, RESTORED]);
 }
