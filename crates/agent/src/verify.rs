@@ -3,7 +3,7 @@
 //!
 //! Only the hooks know what their settings mean. This module changes nothing, so it can run beside an agent.
 
-use crate::config::{AgentConfig, ConfigError, HookConfig};
+use crate::config::{AgentConfig, ConfigError, HookConfig, ProcessConfig};
 use crate::processes;
 use rustix::fs::{Access, access};
 use std::io::{self, Read as _};
@@ -19,21 +19,28 @@ const VERIFY: &str = "hooks.verify.command";
 /// Checks all programs, and runs `hooks.verify`. The error names the first setting that cannot work.
 pub fn verify_hooks(config: &AgentConfig) -> Result<(), ConfigError> {
     // Otherwise, a standby would seem ready until its first failover.
-    if let Some(process) = &config.process
-        && let Some(program) = process.command.first()
-    {
-        let checked = check_program(program, process.directory.as_deref().unwrap_or(Path::new("")));
-        checked.map_err(|problem| ConfigError::Hook { field: "process.command".to_owned(), problem })?;
-    }
+    config.process.iter().try_for_each(check_validator)?;
 
     let hooks = config.hooks.all().map(|(hook, config)| (format!("hooks.{hook}.command"), config));
     for (field, hook) in hooks.chain(config.hooks.verify.iter().map(|hook| (VERIFY.to_owned(), hook))) {
         let Some(program) = hook.command.first() else { return Err(ConfigError::NoProgram { field }) };
-        check_program(program, Path::new("")).map_err(|problem| ConfigError::Hook { field, problem })?;
+        check_program(program, Path::new(".")).map_err(|problem| ConfigError::Hook { field, problem })?;
     }
     let Some(verify) = &config.hooks.verify else { return Ok(()) };
     let problem = run(verify, config).unwrap_or_else(|error| Some(format!("cannot run it: {error}")));
     problem.map_or(Ok(()), |problem| Err(ConfigError::Hook { field: VERIFY.to_owned(), problem }))
+}
+
+fn check_validator(ProcessConfig { command, directory, .. }: &ProcessConfig) -> Result<(), ConfigError> {
+    let directory = directory.as_deref().unwrap_or(Path::new("."));
+    if !directory.is_dir() {
+        let problem = format!("{} is no directory: create it, or correct the path", directory.display());
+        return Err(ConfigError::Hook { field: "process.directory".to_owned(), problem });
+    }
+
+    let field = "process.command".to_owned();
+    let Some(program) = command.first() else { return Err(ConfigError::NoProgram { field }) };
+    check_program(program, directory).map_err(|problem| ConfigError::Hook { field, problem })
 }
 
 /// A relative path starts in `directory`.

@@ -144,8 +144,7 @@ impl Signing<'_> {
         let deadline = Instant::now() + Duration::from_secs(self.args.wait);
         loop {
             let mut missing = Vec::new();
-            let processes = self.list().await?.processes;
-            for process in processes.iter().filter(|process| !is_former_home(process, &processes)) {
+            for process in &self.list().await?.processes {
                 if let Some(why) = self.renew(process)? {
                     missing.push(format!("{} {} is not renewed: {why}", process.role, process.name));
                 }
@@ -211,14 +210,6 @@ impl Signing<'_> {
     }
 }
 
-/// The agents of one host share a name, one for each key. So a home without a report may be that of a stopped agent,
-/// unless each key of that name has a process elsewhere.
-fn is_former_home(process: &v1::Process, all: &[v1::Process]) -> bool {
-    let namesakes = all.iter().filter(|other| (&other.role, &other.name) == (&process.role, &process.name));
-    let running = namesakes.filter(|other| other.report.is_some()).count();
-    process.report.is_none() && running >= process.team_names.len().max(1)
-}
-
 /// Lets another CA sign. The program gets the request on stdin, and the names as arguments.
 fn sign_with(program: &Path, csr: &Csr, owner: &Identity) -> Result<String, PkiError> {
     let failed = |reason: String| PkiError::Program { path: program.to_owned(), reason };
@@ -247,21 +238,4 @@ fn show(args: &PkiSignArgs, view: &SignView) -> Result<(), CliError> {
     let renewed = if args.all { "; no guard node, signer or agent is left to renew" } else { "" };
     output::note(&format!("{} certificate(s) signed{renewed}", view.signed.len()));
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_running_agent_does_not_hide_a_stopped_one_with_its_name() {
-        for (keys, running, is_former) in [(1, 0, false), (1, 1, true), (2, 1, false), (2, 2, true)] {
-            let stopped = v1::Process { team_names: vec!["key".to_owned(); keys], ..Default::default() };
-            let reporting = v1::Process { report: Some(v1::ProcessReport::default()), ..stopped.clone() };
-            let all = [vec![stopped.clone()], vec![reporting.clone(); running]].concat();
-
-            assert_eq!(is_former_home(&stopped, &all), is_former, "{keys} keys, {running} running");
-            assert!(!is_former_home(&reporting, &all));
-        }
-    }
 }

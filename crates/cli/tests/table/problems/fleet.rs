@@ -403,6 +403,7 @@ fn an_agent_reports_each_setting_that_would_end_its_next_start() {
         ("key = 'val'", "key = 'vall'", "vall"),
         (&format!("ttl_ms = {LEASE_TTL_MS}"), "ttl_ms = 9000", "must be equal"),
         ("['sh', ", "['no-such-shell', ", "no-such-shell is missing"),
+        ("[process]\n", "[process]\ndirectory = 'lost'\n", "is no directory"),
         ("beta/state", "alpha/state", "another agent"),
     ] {
         assert!(good.contains(from), "{good}");

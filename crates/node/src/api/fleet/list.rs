@@ -5,13 +5,37 @@ use crate::api::Shared;
 use crate::api::team::{Team, may_request};
 use crate::sessions::check_ins::Reported;
 use interlock_core::fleet::{Fleet, Home, Process};
-use interlock_core::{KeyState, SignerId};
+use interlock_core::{KeyRecord, KeyState, SignerId};
 use interlock_proto::{Identity, Role, decode, v1};
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::Status;
 
 /// A signer of Ethereum keys has thousands.
 const TEAM_NAMES_MAX: usize = 16;
+
+/// The keys for which a signer is registered.
+#[derive(Default)]
+struct SignerKeys {
+    count: usize,
+    /// Each identity lease needs an agent of its own. The agents of one host can share a name.
+    agents: usize,
+    team_names: Vec<String>,
+}
+
+impl SignerKeys {
+    fn add(&mut self, record: &KeyRecord) {
+        self.count += 1;
+        self.agents += usize::from(record.policy.lease_ttl_ms.is_some());
+        if self.team_names.len() < TEAM_NAMES_MAX {
+            self.team_names.push(record.name_for_teams().to_owned());
+        }
+    }
+
+    /// One signer process can serve all keys without an identity lease.
+    fn processes_min(&self) -> usize {
+        self.agents + usize::from(self.count > self.agents)
+    }
+}
 
 pub(super) async fn list(
     shared: &Shared,
@@ -60,22 +84,19 @@ async fn submitted(shared: &Shared) -> Vec<v1::CertificateRequest> {
 }
 
 async fn processes(shared: &Shared) -> Vec<v1::Process> {
-    let mut team_names: BTreeMap<SignerId, Vec<String>> = BTreeMap::new();
+    let mut keys: BTreeMap<SignerId, SignerKeys> = BTreeMap::new();
     shared
         .for_each_key(|_, record| {
             for signer in record.signers.iter().filter(|_| !matches!(record.state, KeyState::Retired { .. }))
             {
-                let names = team_names.entry(signer.clone()).or_default();
-                if names.len() < TEAM_NAMES_MAX {
-                    names.push(record.name_for_teams().to_owned());
-                }
+                keys.entry(signer.clone()).or_default().add(record);
             }
         })
         .await;
 
     let mut reports: BTreeMap<Process, Vec<Reported>> = BTreeMap::new();
     reports.extend(shared.membership().nodes().map(|(id, _)| (Process::Node(*id), Vec::new())));
-    reports.extend(team_names.keys().map(|signer| (Process::Signer(signer.clone()), Vec::new())));
+    reports.extend(keys.keys().map(|signer| (Process::Signer(signer.clone()), Vec::new())));
     let trust = shared.tls.trust();
     for mut reported in shared.sessions.check_ins.recent() {
         let Some(process) = reported.process() else { continue };
@@ -92,28 +113,27 @@ async fn processes(shared: &Shared) -> Vec<v1::Process> {
     }
 
     read_fleet(shared, |fleet| {
-        reports
-            .into_iter()
-            .flat_map(|(process, reports)| rows(fleet, &process, reports, &team_names))
-            .collect()
+        reports.into_iter().flat_map(|(process, reports)| rows(fleet, &process, reports, &keys)).collect()
     })
 }
 
-/// One for each report, one for each home without a report, and at least one.
+/// One for each report, and one for each process that may be stopped: by its home, or because a key needs it.
 fn rows(
     fleet: &Fleet,
     process: &Process,
     reports: Vec<Reported>,
-    team_names: &BTreeMap<SignerId, Vec<String>>,
+    keys: &BTreeMap<SignerId, SignerKeys>,
 ) -> Vec<v1::Process> {
     let stop_reason = fleet.grants.get(process).map(|grant| grant.reason.to_string());
     let mut plain = v1::Process { stop_reason, ..v1::Process::default() };
     let mut homes = BTreeSet::new();
+    let mut keys_of_signer = &SignerKeys::default();
     match process {
         Process::Node(id) => (plain.role, plain.name) = (Role::Node.to_string(), id.to_string()),
         Process::Signer(name) => {
             (plain.role, plain.name) = (Role::Signer.to_string(), name.to_string());
-            plain.team_names = team_names.get(name).cloned().unwrap_or_default();
+            keys_of_signer = keys.get(name).unwrap_or(keys_of_signer);
+            plain.team_names.clone_from(&keys_of_signer.team_names);
             homes.extend(fleet.homes.get(name).into_iter().flatten());
         }
     }
@@ -127,15 +147,63 @@ fn rows(
         report.start_error = report.start_error.or(report.key_error.take());
         rows.push(v1::Process { report: Some(report), request, home, ..plain.clone() });
     }
-    rows.extend(
-        homes.into_iter().map(|home| v1::Process { home: Some(home_to_wire(home)), ..plain.clone() }),
-    );
-    if rows.is_empty() {
-        rows.push(plain);
+
+    // If each key can have a running process, the other homes are former ones.
+    if rows.len() < keys_of_signer.count {
+        rows.extend(
+            homes.into_iter().map(|home| v1::Process { home: Some(home_to_wire(home)), ..plain.clone() }),
+        );
     }
+    rows.resize(rows.len().max(keys_of_signer.processes_min()).max(1), plain);
     rows
 }
 
 fn home_to_wire(Home { host, address, state_dir }: &Home) -> v1::Home {
     v1::Home { host: host.to_string(), address: address.to_string(), state_dir: state_dir.to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_core::Reason;
+    use std::time::Instant;
+
+    /// The signer runs in these directories, and the log has those homes.
+    fn stopped_rows(keys: SignerKeys, running: &[&str], homes: &[&str]) -> usize {
+        let name: SignerId = "alpha".parse().unwrap();
+        let text = Reason::lossy;
+        let home = |dir: &&str| Home { host: text("host"), address: text("::1"), state_dir: text(dir) };
+        let fleet =
+            Fleet { homes: [(name.clone(), homes.iter().map(home).collect())].into(), ..Fleet::default() };
+        let report = |dir: &&str| Reported {
+            owner: Identity::new("alpha", Role::Signer).unwrap(),
+            report: v1::ProcessReport { host: "host".into(), state_dir: (*dir).into(), ..Default::default() },
+            address: None,
+            request: None,
+            since: Instant::now(),
+            at: Instant::now(),
+        };
+
+        let reports = running.iter().map(report).collect();
+        let all = rows(&fleet, &Process::Signer(name.clone()), reports, &[(name, keys)].into());
+        all.len() - running.len()
+    }
+
+    #[test]
+    fn a_running_agent_hides_no_stopped_one_whatever_the_homes_are() {
+        let agents = |count| SignerKeys { count, agents: count, ..SignerKeys::default() };
+        for homes in [&[][..], &["a"], &["b"], &["a", "b"]] {
+            assert_eq!(stopped_rows(agents(2), &[], homes), 2, "{homes:?}");
+            assert_eq!(stopped_rows(agents(2), &["a"], homes), 1, "{homes:?}");
+            assert_eq!(stopped_rows(agents(2), &["a", "moved"], homes), 0, "{homes:?}");
+        }
+    }
+
+    #[test]
+    fn one_signer_process_can_serve_all_keys() {
+        let keys = || SignerKeys { count: 5, ..SignerKeys::default() };
+        assert_eq!(stopped_rows(keys(), &["a"], &["a"]), 0);
+        assert_eq!(stopped_rows(keys(), &["a"], &["a", "b"]), 1);
+        assert_eq!(stopped_rows(keys(), &[], &[]), 1);
+    }
 }
