@@ -37,6 +37,15 @@ impl SignerKeys {
     }
 }
 
+/// Which homes without a report are listed.
+#[derive(Clone, Copy, PartialEq)]
+enum Homes {
+    /// A restore must know each place where a signer has had data.
+    All,
+    /// A renewal must not wait for a former home.
+    OfStoppedProcesses,
+}
+
 pub(super) async fn list(
     shared: &Shared,
     who: &Identity,
@@ -53,7 +62,9 @@ pub(super) async fn list(
         shared.linearizable().await?;
     }
 
-    let mut answer = v1::ListFleetResponse { processes: processes(shared).await, ..Default::default() };
+    let listed = if request.ask_for_requests { Homes::OfStoppedProcesses } else { Homes::All };
+    let mut answer =
+        v1::ListFleetResponse { processes: processes(shared, listed).await, ..Default::default() };
     if let Some(team) = Team::of(&shared.cluster, who).await {
         team.limit_processes(&mut answer.processes);
     }
@@ -83,7 +94,7 @@ async fn submitted(shared: &Shared) -> Vec<v1::CertificateRequest> {
     requests
 }
 
-async fn processes(shared: &Shared) -> Vec<v1::Process> {
+async fn processes(shared: &Shared, listed: Homes) -> Vec<v1::Process> {
     let mut keys: BTreeMap<SignerId, SignerKeys> = BTreeMap::new();
     shared
         .for_each_key(|_, record| {
@@ -113,7 +124,10 @@ async fn processes(shared: &Shared) -> Vec<v1::Process> {
     }
 
     read_fleet(shared, |fleet| {
-        reports.into_iter().flat_map(|(process, reports)| rows(fleet, &process, reports, &keys)).collect()
+        reports
+            .into_iter()
+            .flat_map(|(process, reports)| rows(fleet, &process, reports, &keys, listed))
+            .collect()
     })
 }
 
@@ -123,6 +137,7 @@ fn rows(
     process: &Process,
     reports: Vec<Reported>,
     keys: &BTreeMap<SignerId, SignerKeys>,
+    listed: Homes,
 ) -> Vec<v1::Process> {
     let stop_reason = fleet.grants.get(process).map(|grant| grant.reason.to_string());
     let mut plain = v1::Process { stop_reason, ..v1::Process::default() };
@@ -149,7 +164,7 @@ fn rows(
     }
 
     // If each key can have a running process, the other homes are former ones.
-    if rows.len() < keys_of_signer.count {
+    if listed == Homes::All || rows.len() < keys_of_signer.count {
         rows.extend(
             homes.into_iter().map(|home| v1::Process { home: Some(home_to_wire(home)), ..plain.clone() }),
         );
@@ -169,7 +184,7 @@ mod tests {
     use std::time::Instant;
 
     /// The signer runs in these directories, and the log has those homes.
-    fn stopped_rows(keys: SignerKeys, running: &[&str], homes: &[&str]) -> usize {
+    fn other_rows(keys: SignerKeys, running: &[&str], homes: &[&str], listed: Homes) -> usize {
         let name: SignerId = "alpha".parse().unwrap();
         let text = Reason::lossy;
         let home = |dir: &&str| Home { host: text("host"), address: text("::1"), state_dir: text(dir) };
@@ -185,8 +200,18 @@ mod tests {
         };
 
         let reports = running.iter().map(report).collect();
-        let all = rows(&fleet, &Process::Signer(name.clone()), reports, &[(name, keys)].into());
+        let all = rows(&fleet, &Process::Signer(name.clone()), reports, &[(name, keys)].into(), listed);
         all.len() - running.len()
+    }
+
+    fn stopped_rows(keys: SignerKeys, running: &[&str], homes: &[&str]) -> usize {
+        other_rows(keys, running, homes, Homes::OfStoppedProcesses)
+    }
+
+    #[test]
+    fn a_restore_gets_also_a_home_that_looks_like_a_former_one() {
+        let keys = SignerKeys { count: 1, ..SignerKeys::default() };
+        assert_eq!(other_rows(keys, &["a"], &["a", "b"], Homes::All), 1);
     }
 
     #[test]
