@@ -218,7 +218,7 @@ async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
     if config.ethereum.is_some() {
         (_, config) = read(&path).map_err(at_start)?;
     }
-    run_signer(&path, config, None, args).await
+    Box::pin(run_signer(&path, config, None, args)).await
 }
 
 /// Reads a `signer.toml`, without the checks of a start.

@@ -61,7 +61,7 @@ pub async fn run(args: &Web3signerArgs) -> Result<(), CommandError> {
     let start =
         SignerStartArgs { config: None, log_format, export, signature_tap: None, end_with_stdin: false };
     let of_options = config.ethereum.clone();
-    run_signer(&path, config, of_options, &start).await
+    Box::pin(run_signer(&path, config, of_options, &start)).await
 }
 
 /// The configuration of a signer with these arguments, which begin after `web3signer`.
