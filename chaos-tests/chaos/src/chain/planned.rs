@@ -18,13 +18,18 @@ const STANDBY_PAUSES: usize = 5;
 pub(super) fn proposals(world: &mut World, healthy: &Healthy) -> Tried {
     let Healthy { holder, candidate, .. } = healthy;
     let first = wait_for_block_of(world, holder)?;
-    world.cluster.operate(&["failover", KEY_NAME, "--to", candidate, "--reason", "proposals"])?;
     let second = wait_for_block_of(world, candidate)?;
     Ok((Status::Works, format!("{holder} proposed block {first}, and {candidate} block {second}")))
 }
 
+/// On a busy machine, the failure detector can take the lease away before the turn of this signer. So each look gives
+/// it the lease if necessary.
 fn wait_for_block_of(world: &mut World, signer: &str) -> Result<u64, ChaosError> {
     world.wait(&format!("a block that {signer} has proposed"), |world| {
+        if world.cluster.key()?.holder.as_deref() != Some(signer) {
+            world.cluster.operate(&["failover", KEY_NAME, "--to", signer, "--reason", "proposals"])?;
+        }
+
         let newest = world.height()?;
         let signatures = world.signatures()?;
         let own =
