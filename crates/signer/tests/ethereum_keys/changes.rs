@@ -225,12 +225,29 @@ impl World {
             } else {
                 let enrolled = host.enroll(true).await.unwrap();
                 assert_eq!(enrolled.refused, [], "the cluster was told everything");
+                self.operators.apply_implied_reports();
                 host.start().await;
             }
             host.forget_copies();
             self.accounts.iter_mut().for_each(|account| account.story.restart(signer));
         }
+        self.lift_keys_that_a_signer_never_had();
         self.epoch += 1;
         self.operators.back_up();
+    }
+
+    /// Such a signer reports nothing about the key, and silence is no proof. So the operator must name that signer.
+    fn lift_keys_that_a_signer_never_had(&self) {
+        for (number, account) in self.accounts.iter().enumerate() {
+            let awaited = self.operators.awaited_signers(account.id);
+            for (signer, host) in self.hosts.iter().enumerate() {
+                let is_awaited = awaited.iter().any(|name| name.as_str() == host.name);
+                let has_used = self.has(signer, number) || account.story.was_signed_by(host.name);
+                assert!(!(is_awaited && has_used), "{} has not reported key {number}", host.name);
+            }
+            if !awaited.is_empty() {
+                self.operators.lift_without(account.id, awaited);
+            }
+        }
     }
 }

@@ -106,7 +106,16 @@ impl Operators {
         });
     }
 
+    /// The signers for whose report a quarantined key waits.
+    pub fn awaited_signers(&self, key: KeyId) -> Vec<SignerId> {
+        self.guard.shared.inner().state.book().awaited_signers(key).into_iter().cloned().collect()
+    }
+
     fn lift(&self, key: KeyId) {
+        self.lift_without(key, Vec::new());
+    }
+
+    pub fn lift_without(&self, key: KeyId, lost_signers: Vec<SignerId>) {
         let is_quarantined = {
             let inner = self.guard.shared.inner();
             matches!(inner.state.key(key).unwrap().state, KeyState::Quarantined { .. })
@@ -116,8 +125,16 @@ impl Operators {
                 expected_version,
                 attestation: reason(),
                 never_in_old_cluster: false,
-                lost_signers: Vec::new(),
+                lost_signers,
             });
+        }
+    }
+
+    /// Like the leader after a report. A stored lift can pass although the report does not name its key.
+    pub fn apply_implied_reports(&self) {
+        let implied = self.guard.shared.inner().state.book().implied_reports();
+        for command in implied {
+            self.guard.shared.apply(&command);
         }
     }
 
@@ -133,7 +150,10 @@ impl Operators {
         let count = self.backups.len() as u64;
         let backup = &self.backups[(choice % count) as usize];
         let statement = |reached| Statement { claim: claim(reached), scope: Scope::Key, is_confirmed: true };
-        let statements = truth.iter().map(|(key, reached)| (*key, statement(reached))).collect();
+
+        // A statement about any other key would say that it was in the old cluster.
+        let of_old_keys = truth.iter().filter(|(key, _)| self.knows(*key) || backup.key(*key).is_some());
+        let statements = of_old_keys.map(|(key, reached)| (*key, statement(reached))).collect();
         let sources = Sources { statements, ..Sources::default() };
         let restored = backup.restored(ClusterId([100 + self.restores; 16]), &reason(), sources);
         self.guard.shared.inner().state = restored;
