@@ -68,7 +68,11 @@ impl World {
         } else if !one.is_frozen && self.operators.remove(one.id) {
             let was_used = self.hosts.iter().any(|host| one.story.was_signed_by(host.name));
             assert!(!was_used || one.is_forgotten, "key {account} was removed, though a signer used it");
-            self.operators.add(&one.public_key, &one.story.signed());
+
+            // A restored cluster keeps the reports of the signers, and these include what was only requested.
+            let reached = if self.operators.is_restored() { one.story.reached() } else { one.story.signed() };
+            self.operators.add(&one.public_key, &reached);
+            one.story.state(&reached);
         }
         let request = import_request(one, self.random.one_in(2));
         let host = &mut self.hosts[signer];

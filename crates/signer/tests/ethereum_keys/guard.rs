@@ -61,13 +61,14 @@ impl Operators {
         self.guard.shared.inner().state.key(key).is_some()
     }
 
+    pub fn is_restored(&self) -> bool {
+        self.guard.shared.inner().state.book().continues().is_some()
+    }
+
     /// Like `key add-all`, with a true statement about what the key signed before.
     pub fn add(&self, public_key: &str, reached: &Reached) {
         let key = key_id(public_key);
-        let (removed_version, is_restored) = {
-            let inner = self.guard.shared.inner();
-            (inner.state.book().removed_version(key), inner.state.book().continues().is_some())
-        };
+        let removed_version = self.guard.shared.inner().state.book().removed_version(key);
         let add = AddKey {
             name: KeyName::parse(&format!("eth-{}", &public_key[..12])).unwrap(),
             chain: mainnet(),
@@ -76,7 +77,7 @@ impl Operators {
             claim: claim(reached),
             policy: Policy { shared: true, max_jump_heights: u64::MAX, ..Policy::of(Protocol::Ethereum) },
             removed_version,
-            old_cluster: is_restored.then_some(OldCluster::Covered),
+            old_cluster: self.is_restored().then_some(OldCluster::Covered),
         };
         self.changed(key, |_| Action::AddKey(add));
         self.lift(key);
