@@ -7,13 +7,15 @@ use crate::guarded::Guarded;
 use crate::material::TlsMaterial;
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use interlock_host::Stream;
+use interlock_host::{Mutex, Stream};
 use interlock_proto::Identity;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tower_service::Service;
@@ -27,13 +29,30 @@ pub struct Connector {
     /// `None` to use the address of the channel.
     at: Option<DialAddress>,
     unconfirmed_max: Option<Duration>,
+    pause: Duration,
+    last_failure: Arc<Mutex<Option<Failure>>>,
+}
+
+/// An attempt to connect that failed.
+#[derive(Debug)]
+struct Failure {
+    at: Instant,
+    kind: io::ErrorKind,
+    text: String,
 }
 
 impl TlsMaterial {
     /// Connects to the server with this identity, always with the current certificates.
     pub fn connector(&self, server: &Identity) -> Connector {
         let server = ServerName::try_from(server.dns_name()).ok();
-        Connector { material: self.clone(), server, at: None, unconfirmed_max: None }
+        Connector {
+            material: self.clone(),
+            server,
+            at: None,
+            unconfirmed_max: None,
+            pause: Duration::ZERO,
+            last_failure: Arc::default(),
+        }
     }
 }
 
@@ -49,6 +68,44 @@ impl Connector {
     pub fn unconfirmed_max(self, limit: Duration) -> Self {
         Self { unconfirmed_max: Some(limit), ..self }
     }
+
+    /// After a failed attempt, each call gets that error at once for this long. Otherwise, a channel to a stopped server
+    /// dials once for each request.
+    #[must_use]
+    pub fn pause_after_failure(self, pause: Duration) -> Self {
+        Self { pause, ..self }
+    }
+
+    async fn connect(&self, to: &Uri) -> io::Result<Guarded<TlsStream<Stream>>> {
+        if let Some(failure) = &*self.last_failure.lock()
+            && failure.at.elapsed() < self.pause
+        {
+            return Err(io::Error::new(failure.kind, failure.text.clone()));
+        }
+
+        self.dial(to).await.inspect_err(|error| {
+            let failure = Failure { at: Instant::now(), kind: error.kind(), text: error.to_string() };
+            *self.last_failure.lock() = Some(failure);
+        })
+    }
+
+    async fn dial(&self, to: &Uri) -> io::Result<Guarded<TlsStream<Stream>>> {
+        let invalid = |what: &'static str| io::Error::new(io::ErrorKind::InvalidInput, what);
+        let server = self.server.clone().ok_or_else(|| invalid("cannot check the name of the server"))?;
+        let address = match &self.at {
+            Some(address) => address.get(),
+            None => to.authority().map(ToString::to_string).unwrap_or_default(),
+        };
+        let (host, port) =
+            host_and_port(&address).ok_or_else(|| invalid("the address has no host or no port"))?;
+
+        let stream = Stream::connect(host, port).await?;
+        stream.set_nodelay(true)?;
+        if let Some(limit) = self.unconfirmed_max {
+            stream.set_unconfirmed_max(limit)?;
+        }
+        self.material.connect(server, stream).await
+    }
 }
 
 impl Service<Uri> for Connector {
@@ -61,18 +118,7 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, to: Uri) -> Self::Future {
-        let (material, server) = (self.material.clone(), self.server.clone());
-        let (at, unconfirmed_max) = (self.at.as_ref().map(DialAddress::get), self.unconfirmed_max);
-        Box::pin(async move {
-            let invalid = |what: &'static str| io::Error::new(io::ErrorKind::InvalidInput, what);
-            let server = server.ok_or_else(|| invalid("cannot check the name of the server"))?;
-            let address = at.or_else(|| to.authority().map(ToString::to_string)).unwrap_or_default();
-            let (host, port) =
-                host_and_port(&address).ok_or_else(|| invalid("the address has no host or no port"))?;
-            let stream = Stream::connect(host, port).await?;
-            stream.set_nodelay(true)?;
-            unconfirmed_max.map_or(Ok(()), |limit| stream.set_unconfirmed_max(limit))?;
-            Ok(TokioIo::new(material.connect(server, stream).await?))
-        })
+        let connector = self.clone();
+        Box::pin(async move { connector.connect(&to).await.map(TokioIo::new) })
     }
 }

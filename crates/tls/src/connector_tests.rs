@@ -30,3 +30,31 @@ async fn a_connection_ends_if_its_data_is_not_confirmed_in_time() {
     let error = tokio::time::timeout(Duration::from_secs(30), ended).await.expect("it ends");
     assert_eq!(error.kind(), std::io::ErrorKind::TimedOut);
 }
+
+/// Bug: a leader dialed a stopped peer once for each confirmed read.
+#[tokio::test]
+async fn after_a_failure_each_call_gets_that_error_until_the_pause_is_over() {
+    const PAUSE: Duration = Duration::from_hours(1);
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let files = files(directory.path(), "node");
+    place(&files, &authority.issuer.pem(), &authority.issue("1.node.interlock", 1, YEAR));
+    let material = files.load().unwrap();
+    let mut connector = material.connector(material.identity()).pause_after_failure(PAUSE);
+    // A socket that is bound refuses connections until it listens.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let address: http::Uri = format!("https://{}", socket.local_addr().unwrap()).parse().unwrap();
+
+    let refused = connector.call(address.clone()).await.map(drop).unwrap_err();
+    assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+
+    let listener = socket.listen(1).unwrap();
+    tokio::spawn(async move { material.accept(listener.accept().await?.0, Speaks::Http2).await });
+    let repeated = connector.call(address.clone()).await.map(drop).unwrap_err();
+    assert_eq!((repeated.kind(), repeated.to_string()), (refused.kind(), refused.to_string()));
+
+    tokio::time::pause();
+    tokio::time::advance(PAUSE).await;
+    tokio::time::resume();
+    connector.call(address).await.map(drop).unwrap();
+}

@@ -27,6 +27,9 @@ use tonic::{Code, Request, Response, Status};
 
 /// Pause between two attempts to reach a peer that does not answer.
 const BACKOFF: Duration = Duration::from_millis(100);
+/// Pause of a channel after a failed dial. Each confirmed read asks each peer, so without it the dials to a stopped
+/// peer would grow with the number of keys. It is shorter than the default pause between heartbeats.
+const DIAL_PAUSE: Duration = Duration::from_millis(40);
 /// Longest wait until a peer has entries on disk. Openraft suggests three quarters of a heartbeat interval. A distant
 /// peer or a slow fsync would always exceed that, and nothing would be committed.
 const APPEND_TIMEOUT: Duration = Duration::from_millis(1000);
@@ -91,7 +94,8 @@ pub(super) fn lazy_channel(
         .http2_keep_alive_interval(if closes_unconfirmed() { IDLE_PING_EVERY } else { patience })
         .keep_alive_timeout(patience * 2)
         .keep_alive_while_idle(true);
-    let connector = tls.connector(&Identity::node(target)).unconfirmed_max(patience * 3);
+    let connector =
+        tls.connector(&Identity::node(target)).unconfirmed_max(patience * 3).pause_after_failure(DIAL_PAUSE);
     Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
