@@ -4,7 +4,9 @@
 use crate::channels::Channels;
 use crate::members::Members;
 use crate::watch_members::check_list;
-use interlock_disk::{Disk, ReadFileError, RealDisk, checksummed, read_checked, replace_file};
+use interlock_disk::{
+    Disk, ReadFileError, RealDisk, Replace, checksummed, read_checked, replace_file, replace_shared_file,
+};
 use interlock_proto::v1::MemberList;
 use prost::Message;
 use std::collections::BTreeMap;
@@ -61,6 +63,7 @@ impl Channels {
 pub struct MemberFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    replace: Replace,
     is_read_only: bool,
     report: fn(&str),
     /// What the file has, or should have. Empty: it is damaged. `None`: there is no file.
@@ -75,6 +78,7 @@ impl MemberFile {
         Self {
             disk: Arc::new(RealDisk),
             path: state_dir.join(NAME),
+            replace: replace_file,
             is_read_only: false,
             report,
             saved: None,
@@ -89,7 +93,12 @@ impl MemberFile {
 
     /// The file of an operator's configuration. So each cluster has its own, and no home directory is necessary.
     pub fn beside(configuration: &Path, report: fn(&str)) -> Self {
-        Self { path: configuration.with_added_extension(NAME), report, ..Self::of_service(configuration) }
+        Self {
+            path: configuration.with_added_extension(NAME),
+            replace: replace_shared_file,
+            report,
+            ..Self::of_service(configuration)
+        }
     }
 
     #[must_use]
@@ -135,8 +144,8 @@ impl MemberFile {
             return;
         }
         let bytes = checksummed(self.saved.insert(content).encode_to_vec());
-        let (disk, path) = (Arc::clone(&self.disk), self.path.clone());
-        let write = interlock_host::try_blocking(move || replace_file(&*disk, &path, &bytes));
+        let (disk, path, replace) = (Arc::clone(&self.disk), self.path.clone(), self.replace);
+        let write = interlock_host::try_blocking(move || replace(&*disk, &path, &bytes));
         let written = tokio::time::timeout(WRITE_TIMEOUT, write).await;
         if let Err(error) = written.unwrap_or_else(|_| Err("the disk is too slow".to_owned())) {
             (self.report)(&format!(

@@ -17,7 +17,8 @@ pub use lock::{DirectoryLock, LockError};
 pub use real::RealDisk;
 pub use record::{RecordError, RecordFile, read_record};
 pub use replace::{
-    ReadFileError, TEMPORARY_SUFFIX, checksummed, read_checked, replace_file, verify_checksum,
+    ReadFileError, Replace, TEMPORARY_SUFFIX, checksummed, read_checked, replace_file, replace_shared_file,
+    verify_checksum,
 };
 pub use sim::SimDisk;
 

@@ -29,11 +29,23 @@ pub enum ReadFileError {
 /// After an error, the file has either the old or the new content.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     // Append the suffix to the full name, because two files may differ only in their extension.
-    let temporary = path.with_added_extension(TEMPORARY_SUFFIX);
-    let file = disk.create_temporary(&temporary)?;
+    replace_through(disk, &path.with_added_extension(TEMPORARY_SUFFIX), path, bytes)
+}
+
+/// Like [`replace_file`], for a file that several processes replace without a lock. The last one wins.
+pub fn replace_shared_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
+    let temporary = path.with_added_extension(format!("{}.{TEMPORARY_SUFFIX}", std::process::id()));
+    replace_through(disk, &temporary, path, bytes)
+}
+
+/// [`replace_file`] or [`replace_shared_file`].
+pub type Replace = fn(&dyn Disk, &Path, &[u8]) -> Result<(), DiskError>;
+
+fn replace_through(disk: &dyn Disk, temporary: &Path, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
+    let file = disk.create_temporary(temporary)?;
     file.write_at(0, bytes)?;
     file.sync_data()?;
-    disk.rename(&temporary, path)?;
+    disk.rename(temporary, path)?;
     disk.sync_dir(directory_of(path))
 }
 

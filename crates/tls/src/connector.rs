@@ -69,8 +69,8 @@ impl Connector {
         Self { unconfirmed_max: Some(limit), ..self }
     }
 
-    /// After a failed attempt, each call gets that error at once for this long. Otherwise, a channel to a stopped server
-    /// dials once for each request.
+    /// After a failed attempt, each call gets that error at once for this long. Otherwise, a channel to a stopped
+    /// server dials once for each request.
     #[must_use]
     pub fn pause_after_failure(self, pause: Duration) -> Self {
         Self { pause, ..self }

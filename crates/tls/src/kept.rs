@@ -3,7 +3,10 @@
 //! The files of `[tls]` belong to the operator, and a service cannot write them. Without this file, a process has only
 //! those, and learns the lists again. So a damaged file is reported, and stops nothing.
 
-use interlock_disk::{Disk, DiskError, ReadFileError, RealDisk, checksummed, read_checked, replace_file};
+use interlock_disk::{
+    Disk, DiskError, ReadFileError, RealDisk, Replace, checksummed, read_checked, replace_file,
+    replace_shared_file,
+};
 use minicbor::{Decode, Encode};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -43,17 +46,22 @@ impl Drop for Kept {
 pub struct KeptFile {
     disk: Arc<dyn Disk>,
     path: PathBuf,
+    replace: Replace,
 }
 
 impl KeptFile {
     /// The file of a guard node, a signer or an agent.
     pub fn of_service(state_dir: &Path) -> Self {
-        Self { disk: Arc::new(RealDisk), path: state_dir.join(KEPT_FILE) }
+        Self { disk: Arc::new(RealDisk), path: state_dir.join(KEPT_FILE), replace: replace_file }
     }
 
     /// The file of an operator's configuration. It has only lists.
     pub fn beside(configuration: &Path) -> Self {
-        Self { disk: Arc::new(RealDisk), path: configuration.with_added_extension("revoked") }
+        Self {
+            disk: Arc::new(RealDisk),
+            path: configuration.with_added_extension("revoked"),
+            replace: replace_shared_file,
+        }
     }
 
     #[must_use]
@@ -71,6 +79,6 @@ impl KeptFile {
 
     pub(crate) fn write(&self, kept: &Kept) -> Result<(), DiskError> {
         let Ok(bytes) = minicbor::to_vec(kept) else { unreachable!("writing to memory cannot fail") };
-        replace_file(&*self.disk, &self.path, &Zeroizing::new(checksummed(bytes)))
+        (self.replace)(&*self.disk, &self.path, &Zeroizing::new(checksummed(bytes)))
     }
 }

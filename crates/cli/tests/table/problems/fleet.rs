@@ -9,7 +9,7 @@ use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::until;
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 impl World {
     /// An `operator.toml` with its own copy of `ca.pem`, as on another machine.
@@ -480,4 +480,25 @@ fn two_revocations_at_once_take_away_no_majority() {
     let exits = [1, 3].map(start).map(|mut revoking| revoking.wait().unwrap().code());
     assert!(exits.contains(&Some(1)), "{exits:?}");
     until("a leader", || world.run("key list").status.success());
+}
+
+/// Bug: the commands shared one temporary file, so some warned that they could not save what they had learned.
+#[test]
+fn commands_at_once_remember_the_guard_nodes_without_a_warning() {
+    let world = World::with_key(Kind::Ed25519, 3);
+    let config = world.read("operator.toml");
+    let (without_last_node, _) = config.rsplit_once("[[guard]]").unwrap();
+    world.files.write("short.toml", without_last_node).unwrap();
+
+    for _ in 0..8 {
+        until("a command to learn the members", || {
+            let start =
+                |_| world.command("key list --config short.toml").stderr(Stdio::piped()).spawn().unwrap();
+            for command in [(); 16].map(start) {
+                let warnings = String::from_utf8(command.wait_with_output().unwrap().stderr).unwrap();
+                assert!(!warnings.contains("remember"), "{warnings}");
+            }
+            std::fs::remove_file(world.files.home.join("short.toml.guard-nodes")).is_ok()
+        });
+    }
 }
