@@ -32,8 +32,11 @@ impl LastLeader {
             self.logged_ms = logged_ms;
         }
 
-        // Raft counts its own start as a message from the old leader.
-        if self.started_at.elapsed() > cluster.leader_patience && cluster.present_leader().await.is_some() {
+        // Raft counts its own start as a message from the old leader. And this node may just have been elected.
+        let is_another_node = |leader| leader != cluster.local.node_id;
+        if self.started_at.elapsed() > cluster.leader_patience
+            && cluster.present_leader().await.is_some_and(is_another_node)
+        {
             self.seen_at = Some(Instant::now());
         }
     }

@@ -193,7 +193,12 @@ async fn a_reader_with_a_start_gets_each_refusal_or_a_gap() {
 async fn the_trail_has_the_time_in_which_all_guard_nodes_were_down() {
     const DOWN_MS: u64 = 5_500;
     let mut cluster = Cluster::running().await;
-    add_key(&cluster).await;
+    let key = add_key(&cluster).await;
+    // Any node can be the next leader, and it knows only the time of an entry that it has applied.
+    for index in 0..3 {
+        let request = v1::EventsRequest { key_id: Some(key.clone()), ..everything(true) };
+        next(&mut open(&cluster, index, request).await).await;
+    }
     for index in 0..3 {
         cluster.stop(index).await;
     }
