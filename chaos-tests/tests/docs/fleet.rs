@@ -211,6 +211,10 @@ impl Fleet {
         let stated = format!("{attested} --added-signer key-3=s3 --chain-height {}", baker.chain_id());
         let waits = ["restored state: key-99", "key key-3 waits: its signers", "key key-2 waits: you gave"];
         refuses(&self.machines, &format!("{stated}={} --skip-key key-2", baker.height - 10), &waits);
+        // This chain has made the blocks of a day in seconds, so its node is not believed without the operator.
+        let refusal = self.machines.run("you", &format!("{stated}={}", baker.height)).output;
+        let remedy = refusal.lines().find_map(|line| line.trim().strip_prefix("If it is correct: "));
+        refuses(&self.machines, remedy.expect(&refusal), &["the jump was confirmed", "--lost-signer"]);
         refuses(&self.machines, &format!("{stated}={}", baker.height), &waits[..1]);
         baker.height += MARGIN;
         self.keys[1].height += MARGIN;

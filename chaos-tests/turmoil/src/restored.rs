@@ -93,7 +93,6 @@ impl World<'_> {
         let head = |(key, chain): (&crate::keys::Key, &crate::hosts::chain::ChainHost)| FloorSource::Head {
             chain_id: key.chain_id.clone(),
             height: chain.chain().map_or(0, |chain| chain.report().heights) + 1,
-            is_typed: true,
         };
         // Nothing is signed at the moment, and nobody asked for a later epoch.
         let epoch = self.duties.borrow().newest_epoch;

@@ -70,7 +70,7 @@ pub use operator_backup::BackupDownload;
 pub use operator_failover::{Events, Moved};
 pub use operator_keys::Rules;
 pub use operator_many::Changes;
-pub use report::{report, report_histories, takes_reports};
+pub use report::{report, report_histories, report_stops, takes_reports};
 pub use reserve::{ReleaseOutcome, ReserveOutcome};
 pub use session::{SessionIdentity, SessionSettings, Sessions, Trial};
 #[doc(hidden)]

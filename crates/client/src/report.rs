@@ -51,6 +51,7 @@ pub async fn report_histories(
             cluster_id: cluster.0.to_vec(),
             keys: keys.to_vec(),
             finished: keys.is_empty(),
+            stopped_key_ids: Vec::new(),
         };
         let answer = call(leader, request, Duration::from_secs(6)).await?;
         if answer.takes_reports {
@@ -66,6 +67,28 @@ pub async fn report_histories(
         refusals.extend(send(chunk).await?);
     }
     if refusals.is_empty() { send(&[]).await } else { Ok(refusals) }
+}
+
+/// Makes the guard cluster freeze these keys, which were frozen or retired in an old one. Call it before the report,
+/// which can end a quarantine.
+///
+/// # Errors
+/// If a key may still be active. It is harmless to call this again.
+pub async fn report_stops(
+    leader: &LeaderClient,
+    cluster: ClusterId,
+    keys: &[KeyId],
+) -> Result<(), GetKeyError> {
+    for chunk in keys.chunks(CHANGES_MAX) {
+        let stopped_key_ids = chunk.iter().map(|key| key.0.to_vec()).collect();
+        let request =
+            v1::ReportRequest { cluster_id: cluster.0.to_vec(), stopped_key_ids, ..Default::default() };
+        if let Some(refusal) = call(leader, request, Duration::from_secs(6)).await?.refusals.first() {
+            let message = format!("a freeze from before the restore was not repeated: {refusal}; retry");
+            return Err(GetKeyError::Refused { message, is_key_missing: false });
+        }
+    }
+    Ok(())
 }
 
 async fn call(

@@ -506,7 +506,7 @@ impl Session<'_> {
         let keys = self.shared.keys.borrow();
         let Some(news) = keys.get(&key) else {
             let view = SharedKeyView { is_active: update.active, log_index: update.log_index };
-            self.shared.shared_keys.record(key, view);
+            self.shared.shared_keys.record(key, view, update.stays_stopped);
             return Ok(());
         };
         news.view.send_if_modified(|current| {

@@ -46,6 +46,8 @@ struct Table {
     changes: BTreeMap<u64, KeyId>,
     /// Number of keys that are not removed.
     named: usize,
+    /// See [`SharedKeys::take_stops`].
+    stops: BTreeMap<KeyId, bool>,
 }
 
 #[derive(Debug)]
@@ -112,12 +114,19 @@ impl SharedKeys {
         self.table().entries.get(&key)?.view
     }
 
-    pub(crate) fn record(&self, key: KeyId, update: SharedKeyView) {
-        if let Some(entry) = self.table().entries.get_mut(&key)
+    /// The keys that were described since the last call, each with whether it is frozen or retired.
+    pub fn take_stops(&self) -> BTreeMap<KeyId, bool> {
+        std::mem::take(&mut self.table().stops)
+    }
+
+    pub(crate) fn record(&self, key: KeyId, update: SharedKeyView, stays_stopped: bool) {
+        let table = &mut *self.table();
+        if let Some(entry) = table.entries.get_mut(&key)
             && entry.presence != KeyPresence::Removed
             && entry.view.is_none_or(|known| update.log_index > known.log_index)
         {
             entry.view = Some(update);
+            table.stops.insert(key, stays_stopped);
         }
     }
 }

@@ -59,15 +59,15 @@ fn a_view_never_goes_back_and_only_a_stop_outlasts_a_removal() {
     for is_active in [false, true] {
         let (keys, known) = (SharedKeys::default(), SharedKeyView { is_active, log_index: 7 });
         keys.set(key(1), Loaded);
-        keys.record(key(1), known);
+        keys.record(key(1), known, false);
         keys.set(key(1), Absent);
         for log_index in [6, 7] {
-            keys.record(key(1), SharedKeyView { is_active: !is_active, log_index });
+            keys.record(key(1), SharedKeyView { is_active: !is_active, log_index }, false);
         }
         assert_eq!(keys.view(key(1)), Some(known));
 
         keys.set(key(1), Removed);
-        keys.record(key(1), SharedKeyView { is_active: true, log_index: 8 });
+        keys.record(key(1), SharedKeyView { is_active: true, log_index: 8 }, false);
         keys.set(key(1), Loaded);
         assert_eq!((keys.view(key(1)), keys.count()), ((!is_active).then_some(known), 1));
     }

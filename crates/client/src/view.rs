@@ -25,6 +25,10 @@ pub struct KeyView {
     pub epoch: Epoch,
     /// Whether the key can sign.
     pub active: bool,
+    /// Whether the key is frozen or retired.
+    pub stays_stopped: bool,
+    /// Of the record of the key, at the last change of this view. `None`: the guard node has release 0.4.0.
+    pub version: Option<u64>,
     /// Whether all registered signers use the key at the same time. Then it has no lease, and requests use
     /// [`Epoch::NONE`].
     pub shared: bool,
@@ -61,6 +65,8 @@ impl KeyView {
             holder: lease.holder.as_ref().map(holder_from_wire).transpose()?,
             epoch: Epoch(lease.epoch),
             active: wire.active,
+            stays_stopped: wire.stays_stopped,
+            version: wire.version,
             shared: wire.shared,
             approved: wire.approved.as_ref().map(position_from_wire).transpose()?,
             content: content_from_wire(wire)?,
@@ -123,6 +129,8 @@ mod tests {
             holder: None,
             epoch: Epoch(epoch),
             active: true,
+            stays_stopped: false,
+            version: None,
             shared: false,
             approved: height.map(|height| Position { height, round: 0, step: Step::Prevote }),
             content: None,

@@ -3,6 +3,7 @@
 use crate::key::{KeyRecord, KeyState};
 use crate::text::{Reason, SignerId};
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
@@ -29,6 +30,15 @@ impl Freeze {
             Some(_) => Self { reason: reason.clone(), note: note.clone() },
             None => Self::from_text(reason),
         }
+    }
+}
+
+impl Reason {
+    /// Why a restored cluster freezes a key that its backup has as active.
+    pub fn of_remembered_stop(signer: &SignerId) -> Self {
+        Self::lossy(&format!(
+            "signer {signer} remembers that the key was frozen or retired before the restore"
+        ))
     }
 }
 

@@ -217,6 +217,11 @@ impl KeyState {
             Self::Retired { .. } => StateName::Retired,
         }
     }
+
+    /// Whether the key is frozen or retired. The end of a quarantine does not change that.
+    pub const fn stays_stopped(&self) -> bool {
+        matches!(self, Self::Frozen { .. } | Self::Retired { .. } | Self::Quarantined { frozen: Some(_), .. })
+    }
 }
 
 /// A [`KeyState`] without its reasons, as the API, exports and metrics name it.

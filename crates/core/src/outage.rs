@@ -19,7 +19,7 @@ const SAMPLE_HEIGHTS: u64 = 100;
 /// Faster than any public chain.
 const BLOCK_MS_MIN: u64 = 60;
 
-/// A height, and when it was approved or reserved.
+/// A height, and when it was approved, reserved or stated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub(crate) struct Reached {
     #[n(0)]
@@ -33,8 +33,9 @@ pub(crate) struct Reached {
 pub(crate) struct Progress {
     #[n(0)]
     last: Reached,
+    /// `None`: an operator has stated the last height, and the chain may have been further.
     #[n(1)]
-    sample_began: Reached,
+    sample_began: Option<Reached>,
     /// `None` before the end of the first sample.
     #[n(2)]
     block_ms: Option<u64>,
@@ -42,26 +43,32 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(first: Reached) -> Self {
-        Self { last: first, sample_began: first, block_ms: None }
+        Self { last: first, sample_began: None, block_ms: None }
+    }
+
+    pub(crate) fn import(&mut self, now: Reached) {
+        self.last = now;
+        self.sample_began = None;
     }
 
     pub(crate) fn advance(&mut self, now: Reached) {
         self.last = now;
-        let heights = now.height.saturating_sub(self.sample_began.height);
+        let began = *self.sample_began.get_or_insert(now);
+        let heights = now.height.saturating_sub(began.height);
         if heights < SAMPLE_HEIGHTS {
             return;
         }
 
         // One halt, one jump or one wrong clock changes the block time by an eighth at most.
-        let sample_ms = (now.unix_ms.saturating_sub(self.sample_began.unix_ms) / heights).max(BLOCK_MS_MIN);
+        let sample_ms = (now.unix_ms.saturating_sub(began.unix_ms) / heights).max(BLOCK_MS_MIN);
         let known_ms = self.block_ms.unwrap_or(sample_ms);
         self.block_ms = Some(sample_ms.clamp(known_ms - known_ms / 8, known_ms.saturating_add(known_ms / 8)));
-        self.sample_began = now;
+        self.sample_began = Some(now);
     }
 
     /// Where the chain can be at this time, if it has run up to twice as fast as before.
-    fn height_at(&self, unix_ms: u64) -> Option<u64> {
-        let fastest_ms = (self.block_ms? / 2).max(BLOCK_MS_MIN);
+    fn height_at(&self, unix_ms: u64, seen_block_ms: Option<u64>) -> Option<u64> {
+        let fastest_ms = (self.block_ms.or(seen_block_ms)? / 2).max(BLOCK_MS_MIN);
         Some(self.last.height.saturating_add(unix_ms.saturating_sub(self.last.unix_ms) / fastest_ms))
     }
 }
@@ -99,17 +106,25 @@ impl Action {
 }
 
 impl State {
-    /// The highest height that the time explains. `None`: the key has signed too little, or its limit is fixed.
-    pub fn height_by_time(&self, key: KeyId, unix_ms: u64) -> Option<u64> {
+    /// The highest height that the time explains. `None`: the block time is unknown, or the limit of the key is fixed.
+    ///
+    /// `seen_block_ms` is from a witness. It is only the word of a node, so the key's own measurement comes first.
+    pub fn height_by_time(&self, key: KeyId, unix_ms: u64, seen_block_ms: Option<u64>) -> Option<u64> {
         self.key(key).filter(|record| record.has_default_jump())?;
-        self.progress(key)?.height_at(unix_ms)
+        self.progress(key)?.height_at(unix_ms, seen_block_ms)
     }
 
     /// The command that the leader proposes before `request`, if only an outage keeps that from passing R13.
-    /// `seen_height` is the height that the validator node of another signer requests.
-    pub fn explanation(&self, request: &Command, unix_ms: u64, seen_height: Option<u64>) -> Option<Command> {
+    ///
+    /// A second validator node at that height explains nothing, because both can come from one wrong snapshot.
+    pub fn explanation(
+        &self,
+        request: &Command,
+        unix_ms: u64,
+        seen_block_ms: Option<u64>,
+    ) -> Option<Command> {
         let (_, height) = self.far_request(request)?;
-        let known = self.height_by_time(request.key, unix_ms).max(seen_height)?;
+        let known = self.height_by_time(request.key, unix_ms, seen_block_ms)?;
         let action = Action::ExplainHeight { height };
         (height.saturating_sub(known) <= JUMP_BY_DEFAULT).then_some(Command { action, ..*request })
     }

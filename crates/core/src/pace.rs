@@ -46,7 +46,7 @@ impl State {
             asked_height: intent.position.height,
             reached: record.reach_height(),
             max_jump_heights: record.policy.max_jump_heights,
-            height_by_time: self.height_by_time(command.key, unix_ms),
+            height_by_time: self.height_by_time(command.key, unix_ms, None),
         })
     }
 }

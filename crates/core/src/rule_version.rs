@@ -36,6 +36,8 @@ pub(crate) struct OldRules {
     pub(crate) lacks_default_freeze: bool,
     /// The state has no account of blocks, no count of races, and no progress of keys.
     pub(crate) lacks_accounts: bool,
+    /// The progress of a key begins with its first approval, and ignores imports.
+    pub(crate) lacks_stated_progress: bool,
 }
 
 impl OldRules {

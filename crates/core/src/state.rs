@@ -33,7 +33,7 @@ pub struct State {
     /// `None` before the first entry with a stamp.
     #[n(3)]
     trail: Option<Box<TrailHead>>,
-    /// Of the CometBFT keys that have signed under rule version 9 or later. No verdict reads it.
+    /// Of the CometBFT keys that have signed since rule version 9, or were added since 10. No verdict reads it.
     #[cbor(n(4), skip_if = "BTreeMap::is_empty")]
     progress: BTreeMap<KeyId, Progress>,
 }
@@ -75,8 +75,8 @@ impl State {
 
         // The audit chain starts with a digest of the state. So replicas that were restored from different backups
         // differ from the first command on.
-        let mut restored =
-            Self { book, applied: None, chain: AuditChain::start(), trail, progress: BTreeMap::new() };
+        let progress = self.progress.clone();
+        let mut restored = Self { book, applied: None, chain: AuditChain::start(), trail, progress };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored
     }
@@ -163,7 +163,10 @@ impl State {
             return Recorded::default();
         }
         if let Some(stamp) = stamp.filter(|_| !self.book.old_rules().lacks_accounts) {
-            verdicts.iter().for_each(|verdict| self.record_progress(verdict, stamp.unix_ms));
+            for (command, verdict) in commands.iter().zip(verdicts) {
+                self.record_progress(verdict, stamp.unix_ms);
+                self.record_stated_progress(command, verdict, stamp.unix_ms);
+            }
         }
 
         let trail = self.trail.get_or_insert_with(|| {
@@ -198,6 +201,27 @@ impl State {
         if is_cometbft {
             let now = Reached { height, unix_ms };
             self.progress.entry(key).or_insert(Progress::new(now)).advance(now);
+        }
+    }
+
+    /// A validator can wait for weeks until it enters the set. So the time counts from its signing history.
+    fn record_stated_progress(&mut self, command: &Command, verdict: &Verdict, unix_ms: u64) {
+        if !matches!(verdict, Verdict::Changed { .. }) || self.book.old_rules().lacks_stated_progress {
+            return;
+        }
+        let Some(record) = self.book.key(command.key).filter(|it| it.chain.protocol() == Protocol::Cometbft)
+        else {
+            self.progress.remove(&command.key);
+            return;
+        };
+
+        let now = Reached { height: record.reach_height(), unix_ms };
+        match command.action {
+            Action::AddKey(_) => drop(self.progress.insert(command.key, Progress::new(now))),
+            Action::Import { .. } => {
+                self.progress.entry(command.key).or_insert(Progress::new(now)).import(now)
+            }
+            _ => {}
         }
     }
 

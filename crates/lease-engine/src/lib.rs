@@ -5,6 +5,7 @@
 
 mod generic_key;
 pub mod health;
+pub mod memory;
 pub mod sign;
 pub mod start;
 pub mod timing;

@@ -1,14 +1,18 @@
 //! Starts the keys of a process: their sessions with the guard nodes, their drains, and the disk probe.
 
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
+use crate::memory::{KeyMemory, MemoryFile};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
 use crate::timing::{Timing, Undecided};
-use interlock_client::{GuardClient, LeaderClient, SessionIdentity, SessionSettings, Sessions, Window};
-use interlock_core::{ChainId, Holder, KeyId, KeyName, SignerId};
+use interlock_client::{
+    GuardClient, KeyView, LeaderClient, SessionIdentity, SessionSettings, Sessions, Window,
+};
+use interlock_core::{ChainId, ClusterId, Holder, KeyId, KeyName, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, LockError};
 use interlock_gate::Key;
 use interlock_gate::watermark::Watermark;
 use interlock_proto::{Identity, Role};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -74,12 +78,17 @@ pub struct Start<'a> {
     pub signature_log: Option<Arc<SignatureLog>>,
 }
 
+type Views = BTreeMap<KeyId, watch::Receiver<Option<KeyView>>>;
+
 /// The running parts that all keys share.
 #[derive(Debug)]
 pub struct Started {
     pub sessions: Sessions,
     pub reporter: Reporter,
     pub lost: Arc<watch::Sender<Option<WatermarkLost>>>,
+    pub memory: Arc<MemoryFile>,
+    /// What the memory learns from.
+    views: Arc<interlock_host::Mutex<Views>>,
     /// Never empty.
     boards: Arc<interlock_host::Mutex<Vec<KeyBoard>>>,
     disk: Arc<interlock_host::Stopwatch>,
@@ -95,7 +104,7 @@ impl Start<'_> {
     /// Returns the signers in the order of `keys`. The caller runs [`Started::follow_drains`] for each.
     pub fn run(
         self,
-        disk: &dyn Disk,
+        disk: &Arc<dyn Disk>,
         keys: Vec<KeyToStart>,
         background: &mut JoinSet<()>,
     ) -> Result<(Started, Vec<Arc<LeasedSigner>>), StateDirError> {
@@ -106,10 +115,14 @@ impl Start<'_> {
         reporter.sender().send_modify(|report| report.takes_trials = true);
         let (boards, health) = boards(&ids, &reporter);
         let probe =
-            Probe::open(disk, state_dir, boards.clone(), timing.probe_interval(), timing.probe_timeout())?;
+            Probe::open(&**disk, state_dir, boards.clone(), timing.probe_interval(), timing.probe_timeout())?;
         let region = region.unwrap_or_default();
         let identity = SessionIdentity { cluster, incarnation: me.incarnation, keys: ids, region };
         let settings = session_settings(&timing);
+        let views = Arc::default();
+        let learn = learn_from(Arc::clone(&views), me.clone(), cluster);
+        let memory = MemoryFile::open(Arc::clone(disk), state_dir, state_lock, learn);
+        background.spawn(Arc::clone(&memory).keep_saving());
         let started = Started {
             sessions: Sessions::start_reporting(
                 leader.clone(),
@@ -120,6 +133,8 @@ impl Start<'_> {
             ),
             reporter,
             lost: Arc::default(),
+            memory,
+            views,
             boards: Arc::clone(&probe.boards),
             disk: Arc::clone(&probe.stopwatch),
             metrics: Arc::default(),
@@ -133,6 +148,22 @@ impl Start<'_> {
         let start = |(key, board)| started.start(key, board);
         let signers = keys.into_iter().zip(boards).map(start).collect();
         Ok((started, signers))
+    }
+}
+
+fn learn_from(
+    views: Arc<interlock_host::Mutex<Views>>,
+    me: Holder,
+    cluster: ClusterId,
+) -> impl Fn(&mut KeyMemory) -> bool {
+    move |memory| {
+        let mut has_changed = false;
+        for (key, view) in views.lock().iter() {
+            if let Some(view) = &*view.borrow() {
+                has_changed |= memory.learn(*key, cluster, &me, view);
+            }
+        }
+        has_changed
     }
 }
 
@@ -166,6 +197,8 @@ impl Started {
         self.sessions.take_trials(key.id(), board.trial(Arc::clone(&self.disk)));
         let window = Window::new(self.guard.cluster(), key.id(), self.me.clone());
         let protocol = key.protocol();
+        self.views.lock().insert(key.id(), view.clone());
+        let remembered = self.memory.at_start.0.get(&key.id()).copied();
         Arc::new(LeasedSigner {
             name,
             protocol,
@@ -179,6 +212,7 @@ impl Started {
             guard: self.guard.clone(),
             me: self.me.clone(),
             view,
+            remembered,
             health: board,
             metrics: KeyMetrics::new(&self.metrics, protocol),
             lost: Arc::clone(&self.lost),

@@ -104,7 +104,7 @@ fn start(path: &Path) -> Result<(Arc<LeasedSigner>, Process), Box<dyn Error>> {
     let key = KeyToStart { name, chain_id, key, watermark, is_split: false, has_nodes: true, undecided };
     let start =
         Start { me, leader, guard, region, timing, state_dir, state_lock: &state_lock, signature_log: None };
-    let (started, mut signers) = start.run(&RealDisk, vec![key], &mut background)?;
+    let (started, mut signers) = start.run(&(Arc::new(RealDisk) as _), vec![key], &mut background)?;
     background.spawn(started.follow_drains(&signers[0]));
     let Started { sessions, .. } = started;
     Ok((signers.remove(0), Process { _sessions: sessions, _background: background, _state_lock: state_lock }))

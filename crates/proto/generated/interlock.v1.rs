@@ -1183,6 +1183,12 @@ pub struct KeyUpdate {
     /// for the holder itself.
     #[prost(message, repeated, tag = "20")]
     pub signatures: ::prost::alloc::vec::Vec<HolderSignature>,
+    /// The key is frozen or retired. A signer remembers that for a restore.
+    #[prost(bool, tag = "31")]
+    pub stays_stopped: bool,
+    /// Of the record of the key. A new version alone causes no update.
+    #[prost(uint64, optional, tag = "32")]
+    pub version: ::core::option::Option<u64>,
 }
 /// Asks the holder to finish its height, because the lease shall go to another signer. It ends by itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1520,6 +1526,9 @@ pub struct ReportRequest {
     /// Earlier calls have reported all local watermarks of the caller, without a refusal. Only without keys.
     #[prost(bool, tag = "3")]
     pub finished: bool,
+    /// The caller remembers these keys as frozen or retired in an old cluster, so this one freezes them. At most 1000.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub stopped_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyReport {
@@ -1767,6 +1776,9 @@ pub struct WitnessResponse {
     /// For a ChainReport. Absent: this leader knows no reason to hold the key. That ends no earlier hold before its time.
     #[prost(message, optional, tag = "7")]
     pub hold: ::core::option::Option<KeyHold>,
+    /// For a ChainReport: the key may have signed up to this height, as far as the cluster knows.
+    #[prost(uint64, tag = "8")]
+    pub reach_height: u64,
 }
 /// No signer may sign a vote or a proposal, because a validator node has the key in its own file.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

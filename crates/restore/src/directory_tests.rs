@@ -9,7 +9,7 @@ fn node_in(dir: &Path) -> FirstNode {
 }
 
 fn head() -> [FloorSource; 1] {
-    [FloorSource::Head { chain_id: "a".into(), height: 500, is_typed: true }]
+    [FloorSource::Head { chain_id: "a".into(), height: 500 }]
 }
 
 #[test]

@@ -8,7 +8,7 @@
 
 use super::compare::{Compared, compare};
 use super::signatures::{Signature, Signatures, duty_height, epoch_height, is_stated, jump_limit};
-use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
+use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS, Proof};
 use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
@@ -38,6 +38,10 @@ pub struct KeyFloor {
     pub is_skipped: bool,
     /// Its state in the newest export of the old cluster, if that is newer than the restored state.
     pub later_state: Option<StateName>,
+    /// This signer remembers a freeze that the restored state lacks.
+    pub stopped_by: Option<SignerId>,
+    /// The key has come this far, although no local watermark shows it.
+    passed_height: Option<u64>,
     /// Each source about this key, by its index in the list, and whether it covers the key.
     pub heard: Vec<(usize, Result<(), Doubt>)>,
     /// Registered signers without a watermark. If a watermark does not name its signer, that signer may be listed here
@@ -97,7 +101,9 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
             FloorSource::Claim { key, .. } | FloorSource::Skip { key } => {
                 state.key_named(key).map(|(key, _)| key)
             }
-            FloorSource::Watermark { key, .. } => Some(*key),
+            FloorSource::Watermark { key, .. }
+            | FloorSource::Reached { key, .. }
+            | FloorSource::Stopped { key, .. } => Some(*key),
             FloorSource::Head { .. } | FloorSource::Epoch { .. } | FloorSource::Age { .. } => None,
         };
         match key {
@@ -123,20 +129,16 @@ fn floor(
     about: &[(usize, &FloorSource)],
     newest: Option<Signature<'_>>,
 ) -> Result<KeyFloor, FloorError> {
-    let own = about.iter().filter_map(|(_, source)| match source {
-        FloorSource::Watermark { claim, .. } => {
-            Some(Signature { height: duty_height(claim), key, source: Some(source) })
-        }
-        _ => None,
-    });
-    let own = own.max_by_key(|signature| signature.height);
+    let own = newest_watermark(key, about);
     let check =
         |signature: Option<Signature<'_>>, stated| check_not_disproved(state, record, signature, stated);
     let (mut claims, mut heard, mut watermarks) = (Vec::new(), Vec::new(), Vec::new());
     let mut statements = Vec::new();
     let limit = jump_limit(record, about, newest);
+    let passed = |source: &FloorSource| passed_height(source, record, own);
     for (index, source) in about.iter().copied() {
-        let Some(claim) = claim_of(record, source)? else { continue };
+        let floor_of_passed = || Some(Claim::Cometbft(CometbftClaim::floor(passed(source)?)));
+        let Some(claim) = claim_of(record, source)?.or_else(floor_of_passed) else { continue };
         let on_chain = |stated| {
             check(newest, stated).and_then(|()| check_not_below(record, &claim)).map(|()| Scope::Chain)
         };
@@ -146,10 +148,13 @@ fn floor(
             }
             FloorSource::Head { height, .. } => on_chain(height.saturating_add(SIGNED_AHEAD_HEIGHTS)),
             FloorSource::Epoch { epoch, .. } => on_chain(epoch_height(epoch.saturating_add(EPOCH_MARGIN))),
-            FloorSource::Age { .. } | FloorSource::Skip { .. } => continue,
+            FloorSource::Reached { height, .. } => Err(Doubt::Passed { height: *height }),
+            FloorSource::Age { .. } | FloorSource::Skip { .. } | FloorSource::Stopped { .. } => continue,
             FloorSource::Watermark { claim: own, signer, file, clusters, .. } => {
                 watermarks.push(Given { index, claim: own, signer: signer.as_ref(), file, clusters });
-                claims.push(claim);
+                // An imported payload counts as an approval. Below a typed floor, it would only prevent its correction.
+                let is_below_floor = Some(claim.reach_height()) < record.watermark.floor_height();
+                claims.extend((record.unused.is_none() || !is_below_floor).then_some(claim));
                 continue;
             }
         };
@@ -166,7 +171,9 @@ fn floor(
         statements
             .push((index, Statement { claim, scope: scope.unwrap_or(Scope::Past), is_confirmed: !is_jump }));
     }
-    let covers = check_watermarks_cover(record, &watermarks, state.book().open_history(key));
+    let passed_height = about.iter().filter_map(|(_, source)| passed(source)).max();
+    let covers = check_watermarks_cover(record, &watermarks, state.book().open_history(key))
+        .and(passed_height.map_or(Ok(()), |_| Err(Doubt::OldWatermarks)));
     heard.extend(watermarks.iter().map(|given| (given.index, covers.clone())));
     let named: Vec<SignerId> = watermarks.iter().filter_map(|given| given.signer.cloned()).collect();
     Ok(KeyFloor {
@@ -175,10 +182,39 @@ fn floor(
         is_identity: record.policy.lease_ttl_ms.is_some(),
         is_skipped: false,
         later_state: later_state(state, about.iter().map(|(_, source)| *source)),
+        stopped_by: stopped_by(record, about),
+        passed_height,
         heard,
         silent_signers: record.signers.iter().filter(|signer| !named.contains(signer)).cloned().collect(),
         claims,
         statements,
+    })
+}
+
+fn newest_watermark<'a>(key: KeyId, about: &[(usize, &'a FloorSource)]) -> Option<Signature<'a>> {
+    let all = about.iter().filter_map(|(_, source)| match source {
+        FloorSource::Watermark { claim, .. } => {
+            Some(Signature { height: duty_height(claim), key, source: Some(source) })
+        }
+        _ => None,
+    });
+    all.max_by_key(|signature| signature.height)
+}
+
+/// The height of a source that shows more than the record and each local watermark. `own` is the newest of those.
+fn passed_height(source: &FloorSource, record: &KeyRecord, own: Option<Signature<'_>>) -> Option<u64> {
+    let FloorSource::Reached { height, by, .. } = source else { return None };
+    let known = record.reach_height().max(own.map_or(0, |signature| signature.height));
+
+    // A signer may have died between an approval and its own mark, and the chain may wait for that vote.
+    let explained = if *by == Proof::Memory { known.saturating_add(1) } else { known };
+    (*height > explained && record.chain.protocol() == Protocol::Cometbft).then_some(*height)
+}
+
+fn stopped_by(record: &KeyRecord, about: &[(usize, &FloorSource)]) -> Option<SignerId> {
+    about.iter().find_map(|(_, source)| match source {
+        FloorSource::Stopped { signer, .. } if !record.state.stays_stopped() => Some(signer.clone()),
+        _ => None,
     })
 }
 
@@ -233,6 +269,8 @@ fn claim_of(record: &KeyRecord, source: &FloorSource) -> Result<Option<Claim>, F
         }
         FloorSource::Head { .. }
         | FloorSource::Epoch { .. }
+        | FloorSource::Reached { .. }
+        | FloorSource::Stopped { .. }
         | FloorSource::Skip { .. }
         | FloorSource::Age { .. } => None,
     })
@@ -251,6 +289,8 @@ pub(super) fn facts(state: &State, sources: &[FloorSource], keys: &[KeyFloor]) -
     // The position of a chain is confirmed and current only if it is for each key of that chain.
     let mut chains: BTreeMap<(&ChainIdentity, usize), Statement> = BTreeMap::new();
     for ((key, record), floor) in state.keys().zip(keys) {
+        // The rules let local watermarks be one height behind an approval, but a vote is no approval alone.
+        facts.approved.extend(floor.passed_height.map(|height| (key, height.saturating_add(1))));
         for (index, statement) in &floor.statements {
             facts.statements.push((key, statement.clone()));
             if matches!(sources[*index], FloorSource::Head { .. } | FloorSource::Epoch { .. }) {
@@ -338,7 +378,7 @@ fn check_sources(state: &State, sources: &[FloorSource]) -> Result<(), FloorErro
             FloorSource::Skip { key } => {
                 state.key_named(key).ok_or_else(|| FloorError::UnknownKey(key.to_string()))?;
             }
-            FloorSource::Age { .. } => {}
+            FloorSource::Reached { .. } | FloorSource::Stopped { .. } | FloorSource::Age { .. } => {}
         }
     }
     Ok(())

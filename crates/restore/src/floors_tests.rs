@@ -51,7 +51,7 @@ fn watermark_of(command: &Command, signer: &str, file: &str) -> FloorSource {
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.into(), height, is_typed: true }
+    FloorSource::Head { chain_id: chain.into(), height }
 }
 
 fn line(height: u64, origin: ClaimOrigin) -> FloorSource {

@@ -20,7 +20,7 @@ pub use procedure::scripted::{ChoiceError, SavedState, chain_positions};
 pub use procedure::sources::{Evidence, Sources};
 pub use procedure::survey::{KeyRow, Survey, UnknownKey};
 pub use procedure::{confirmation, next_steps, old_cluster, render, required_changes};
-pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
+pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS, Proof};
 
 use interlock_core::text::TextError;
 use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
@@ -183,6 +183,14 @@ fn new_record(
             };
             apply(floor.key, &import)?;
         }
+        if let Some(signer) = &floor.stopped_by {
+            let reason = Reason::of_remembered_stop(signer);
+            apply(floor.key, &|expected_version, _| Action::Freeze {
+                expected_version,
+                reason: reason.clone(),
+                note: None,
+            })?;
+        }
         // The key was stopped after the state was saved. It may sign elsewhere now.
         match floor.later_state {
             Some(StateName::Retired) => {
@@ -201,6 +209,8 @@ fn new_record(
 
 #[cfg(test)]
 mod directory_tests;
+#[cfg(test)]
+mod misleading_tests;
 #[cfg(test)]
 mod protocols_tests;
 #[cfg(test)]

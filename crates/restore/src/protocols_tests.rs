@@ -59,7 +59,7 @@ fn watermark(of: &Command, signer: &str, claim: Claim) -> FloorSource {
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.into(), height, is_typed: true }
+    FloorSource::Head { chain_id: chain.into(), height }
 }
 
 /// The state after alpha got these approvals.

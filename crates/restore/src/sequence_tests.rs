@@ -322,7 +322,7 @@ impl World {
             Stated::Mistyped => Some(self.height + TYPING_ERROR),
         };
         if let Some(height) = height {
-            sources.push(FloorSource::Head { chain_id: "c".to_owned(), height, is_typed: true });
+            sources.push(FloorSource::Head { chain_id: "c".to_owned(), height });
             sources.push(FloorSource::Epoch {
                 genesis_validators_root: ROOT,
                 epoch: height,

@@ -3,7 +3,7 @@
 //! A chain is at least as far as any signature on it, so a lower statement is wrong. And a chain cannot grow faster
 //! than its fastest kind, so a much higher one is a typing error, unless the key was idle.
 
-use super::sources::{ClaimOrigin, FloorSource};
+use super::sources::{ClaimOrigin, FloorSource, Proof};
 use interlock_core::local_history::signed_height;
 use interlock_core::{ChainIdentity, Claim, ClusterId, KeyId, KeyRecord, Position, State, StateName};
 use std::collections::BTreeMap;
@@ -77,14 +77,19 @@ pub(super) fn duty_height(claim: &Claim) -> u64 {
     }
 }
 
-/// Whether an operator typed or chose the position in this source.
+/// Whether the position in this source is only the word of an operator, a chain node or a standby.
 pub(super) fn is_stated(source: &FloorSource, restored: ClusterId) -> bool {
     match source {
         // An export has only the name of its key. In another cluster, that can be a key of another network.
         FloorSource::Claim { origin: ClaimOrigin::Export { cluster, .. }, .. } => *cluster != restored,
         FloorSource::Claim { .. } => true,
-        FloorSource::Head { is_typed, .. } | FloorSource::Epoch { is_typed, .. } => *is_typed,
-        FloorSource::Watermark { .. } | FloorSource::Skip { .. } | FloorSource::Age { .. } => false,
+        FloorSource::Head { .. } => true,
+        FloorSource::Reached { by, .. } => *by == Proof::Memory,
+        FloorSource::Epoch { is_typed, .. } => *is_typed,
+        FloorSource::Watermark { .. }
+        | FloorSource::Stopped { .. }
+        | FloorSource::Skip { .. }
+        | FloorSource::Age { .. } => false,
     }
 }
 

@@ -5,8 +5,8 @@ use super::*;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::{ChainIdentity, Claim};
 
-fn head(height: u64, is_typed: bool) -> FloorSource {
-    FloorSource::Head { chain_id: "a".to_owned(), height, is_typed }
+fn head(height: u64) -> FloorSource {
+    FloorSource::Head { chain_id: "a".to_owned(), height }
 }
 
 fn by_hand(height: u64) -> FloorSource {
@@ -42,31 +42,30 @@ fn a_statement_below_any_signature_on_its_chain_covers_nothing() {
     let (key, state) = (add.key, state(&[add]));
     let restore = |sources: [FloorSource; 2]| restored_record(&state, ClusterId([2; 16]), &sources, "lost");
     let signed = || watermark(key, 100, Some(500));
-    let error = restore([signed(), head(110, true)]).unwrap_err().to_string();
+    let error = restore([signed(), head(110)]).unwrap_err().to_string();
     assert!(
         error.contains("key val signed at height 500, according to the local watermark of alpha"),
         "{error}"
     );
-    restore([signed(), head(497, false)]).unwrap_err();
-    restore([signed(), head(498, false)]).unwrap();
+    restore([signed(), head(497)]).unwrap_err();
+    restore([signed(), head(498)]).unwrap();
     restore([signed(), by_hand(499)]).unwrap_err();
     restore([signed(), by_hand(500)]).unwrap();
     // A key that the state does not have, and an open window, of which the file has only the end.
-    restore([watermark(KeyId([9; 32]), 0, Some(500)), head(110, true)]).unwrap_err();
-    restore([watermark(key, 508, None), head(110, true)]).unwrap_err();
-    restore([watermark(key, 508, None), head(500, true)]).unwrap();
+    restore([watermark(KeyId([9; 32]), 0, Some(500)), head(110)]).unwrap_err();
+    restore([watermark(key, 508, None), head(110)]).unwrap_err();
+    restore([watermark(key, 508, None), head(500)]).unwrap();
 }
 
 #[test]
-fn a_typed_height_may_grow_with_the_age_of_the_state_and_with_other_sources() {
+fn a_stated_height_may_grow_with_the_age_of_the_state_and_with_other_sources() {
     let add = cometbft("val", "a");
     let (key, state) = (add.key, state(&[add]));
     let is_accepted =
         |sources: &[FloorSource], age_seconds| !needs_confirmation(&state, sources, age_seconds);
     assert!(is_accepted(&[by_hand(10_700)], 60) && !is_accepted(&[by_hand(10_701)], 60));
-    assert!(is_accepted(&[head(900_000, true)], 90_000) && !is_accepted(&[head(900_000, true)], 60));
-    assert!(is_accepted(&[head(900_000, false)], 0));
-    assert!(is_accepted(&[head(900_000, true), watermark(key, 100, Some(899_000))], 0));
+    assert!(is_accepted(&[head(900_000)], 90_000) && !is_accepted(&[head(900_000)], 60));
+    assert!(is_accepted(&[head(900_000), watermark(key, 100, Some(899_000))], 0));
 }
 
 #[test]
@@ -83,7 +82,7 @@ fn a_key_with_an_identity_lease_needs_no_source_and_accepts_any_height() {
     key.policy.lease_ttl_ms = Some(5_000);
     let state = state(&[raise(2), raise(3), agent]);
     restored_record(&state, ClusterId([2; 16]), &[], "lost").unwrap();
-    assert!(!needs_confirmation(&state, &[head(900_000, true)], 0));
+    assert!(!needs_confirmation(&state, &[head(900_000)], 0));
 }
 
 /// Bug: such a key could be lifted, although it signs elsewhere.
@@ -97,8 +96,7 @@ fn a_key_that_a_newer_export_shows_as_stopped_is_stopped_again() {
             claim: Claim::Cometbft(CometbftClaim::floor(150)),
             origin,
         };
-        let restored =
-            restored_record(&state, ClusterId([2; 16]), &[export, head(200, true)], "lost").unwrap();
+        let restored = restored_record(&state, ClusterId([2; 16]), &[export, head(200)], "lost").unwrap();
         restored.keys().map(|(_, record)| record.state.to_string()).collect::<String>()
     };
     assert_eq!(restored(StateName::Retired, 2), "retired (lost)");

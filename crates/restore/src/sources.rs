@@ -37,8 +37,17 @@ pub enum FloorSource {
         chain_id: String,
         /// Its newest height or level. For generic chains: the first number of the position.
         height: u64,
-        /// An operator typed the height. Otherwise, a node of the chain reported it.
-        is_typed: bool,
+    },
+    /// The key has come at least this far. So local watermarks below it are outdated.
+    Reached {
+        key: KeyId,
+        height: u64,
+        by: Proof,
+    },
+    /// A signer remembers that the key was frozen or retired.
+    Stopped {
+        key: KeyId,
+        signer: SignerId,
     },
     /// The present epoch of an Ethereum network.
     Epoch {
@@ -48,11 +57,20 @@ pub enum FloorSource {
         /// An operator typed the epoch. Otherwise, it is from the clock.
         is_typed: bool,
     },
-    /// The time since the restored state was saved. It limits how far a typed position can be ahead without a
+    /// The time since the restored state was saved. It limits how far a stated position can be ahead without a
     /// confirmation. Without this source, all positions count as confirmed.
     Age {
         seconds: u64,
     },
+}
+
+/// What shows that a key has reached a height.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Proof {
+    /// The chain has a vote with a valid signature.
+    Vote,
+    /// A standby remembers an approval. That is only its word.
+    Memory,
 }
 
 /// Where a signing history comes from.
@@ -115,6 +133,9 @@ pub enum Doubt {
         "the local watermarks are older than this state: copy them again from the state directories of the stopped signers"
     )]
     OldWatermarks,
+    /// A state directory is lost, or from a snapshot, or from a host that was replaced.
+    #[error("the key has reached height {height}, above all local watermarks, and may have signed more")]
+    Passed { height: u64 },
     /// The watermark replaces one that was lost.
     #[error("{} was never enrolled in cluster {since}, so it does not show what its signer signed there", file.display())]
     NewWatermark { file: PathBuf, since: ClusterId },

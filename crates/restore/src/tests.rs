@@ -71,7 +71,7 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
     let backup = state(&[add, command(acquire), command(approve(101, 1))]);
 
     // With the margin above the newest height, the floor is 124.
-    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 100, is_typed: true }];
+    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 100 }];
     let reason: Reason = "restored".parse().unwrap();
     let mut restored = restored_record(&backup, NEW, &sources, "restored").unwrap();
 

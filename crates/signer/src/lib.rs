@@ -49,6 +49,8 @@ pub use interlock_keystores::{
     check_threshold, encrypt_key_file, join_share_files, old_shares, open_encrypted_key_file, public_half,
     sets_of, share_in, split_key_file,
 };
+pub use interlock_lease_engine::memory::KeyMemory;
+pub use interlock_witness::{Subject as ChainKey, reader as chain_reader};
 pub use open::{KeyFailures, StartError, StateDirError, check_process, check_start, watermark_files};
 pub use run::{
     CheckedSet, ReachError, ReloadError, Signer, SplitKeyError, check_reach, check_shares, make_shares,
@@ -56,5 +58,6 @@ pub use run::{
 };
 pub use sign::SignatureLogError;
 pub use validator::{
-    NodeHome, PublicKeyError, Validator, ValidatorError, comet_address, has_setting, parse_public_key,
+    NodeHome, PublicKeyError, Validator, ValidatorError, chain_key, comet_address, has_setting,
+    parse_public_key,
 };

@@ -87,6 +87,11 @@ pub fn websocket_answer(key: &str) -> String {
 impl Rpc {
     /// A chain without blocks. `validators` includes ours.
     pub fn new(chain_id: &str, key: &VerifyingKey, validators: u8) -> Arc<Self> {
+        Self::with_address(chain_id, PeerId::of(key).as_bytes(), validators)
+    }
+
+    /// The same for a key of any type.
+    pub fn with_address(chain_id: &str, address: &[u8], validators: u8) -> Arc<Self> {
         let other = |index| Vote {
             validator_address: vec![index; 20],
             timestamp: Some(crate::block::clock_of(0)),
@@ -96,7 +101,7 @@ impl Rpc {
         let others = (1..validators).map(|index| hex::encode_upper(other(index).validator_address));
         Arc::new(Self {
             chain_id: chain_id.to_owned(),
-            validators: others.chain([hex::encode_upper(PeerId::of(key).as_bytes())]).collect(),
+            validators: others.chain([hex::encode_upper(address)]).collect(),
             other_signatures: (1..validators)
                 .map(|index| format!("{},", commit_entry(&other(index))))
                 .collect(),

@@ -2,7 +2,7 @@
 
 use crate::commits::CommitReader;
 use crate::notes::{LOOK_BACK, NodeHead, Notes};
-use crate::rpc::{CometNode, check_block_age, height_at, status_of};
+use crate::rpc::{CometNode, block_time, check_age, earliest_height, status_of};
 use crate::slashing::{Application, QueryError};
 use crate::stream::{connect, read_socket};
 use crate::wire::JsonVote;
@@ -119,9 +119,9 @@ impl Follower {
         }
         Ok(NodeHead {
             height: status.head.height,
-            earliest: height_at(&body, "/result/sync_info/earliest_block_height").unwrap_or(1),
+            earliest: earliest_height(&body),
             catching_up: status.catching_up,
-            stands_still: check_block_age(&body).is_err(),
+            stands_still: block_time(&body).and_then(check_age).is_err(),
             names_key: body
                 .pointer("/result/validator_info/address")
                 .is_some_and(|it| *it == hex::encode_upper(self.subject.address)),
@@ -176,10 +176,11 @@ impl Follower {
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
             let due = progress.begin_round(head, turns);
-            let Some(head) = head else { continue };
-            if self.notes.borrow().is_looking() {
-                self.read_power(&mut progress).await;
-            }
+            let Some(head) = head else {
+                self.end_look(0, Instant::now());
+                continue;
+            };
+            let mut shown_height = head.height;
             let most = if self.node.was_limited(LIMIT_LASTS) { 5 * COMMITS_AT_ONCE } else { COMMITS_AT_ONCE };
             for _ in 0..due.min(most) {
                 let Some((height, errors)) = progress.open.pop_last() else { break };
@@ -188,9 +189,14 @@ impl Follower {
                 if read.is_err() {
                     let errors = errors + u8::from(!self.node.was_limited(Duration::ZERO));
                     progress.open.extend((errors < ATTEMPTS).then_some((height, errors)));
+                    shown_height = 0;
                     break;
                 }
             }
+            if self.notes.borrow().needs_blocks() {
+                self.read_power(&mut progress).await;
+            }
+            self.end_look(shown_height, head.asked_at);
             if let Err(problem) = self.read_downtime(&mut progress).await {
                 tracing::debug!(key = %self.subject.name, "cannot read the distance to jail: {problem}");
             }
@@ -198,6 +204,11 @@ impl Follower {
                 self.read_power(&mut progress).await;
             }
         }
+    }
+
+    /// Only a key that starts waits for this.
+    fn end_look(&self, height: u64, began_at: Instant) {
+        self.notes.send_if_modified(|notes| notes.end_look(self.index, height, began_at));
     }
 
     async fn read_power(&self, progress: &mut Progress) {

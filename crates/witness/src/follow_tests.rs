@@ -2,37 +2,20 @@
 //! status 500.
 
 use super::*;
-use crate::testing::{ADDRESS, commit_json, subject, vote_json};
+use crate::testing::{ADDRESS, commit_json, serve, subject, vote_json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_proto::block_from_wire;
 use interlock_proto::v1::{BlockOutcome, ChainReport, Heights, WitnessResponse};
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-/// `proxy` gets each request first, and can answer it with a status line and headers.
 async fn behind(
-    mut proxy: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
+    proxy: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
     answer: impl Fn(&str) -> Option<Value> + Send + 'static,
 ) -> Node {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let mut request = [0; 1024];
-            let read = stream.read(&mut request).await.unwrap();
-            let request = String::from_utf8_lossy(&request[..read]);
-            let reply = match (proxy(&request), request.split(' ').nth(1).and_then(&answer)) {
-                (None, Some(result)) => format!("HTTP/1.0 200 OK\r\n\r\n{}", json!({"result": result})),
-                (status, _) => format!("HTTP/1.0 {}\r\n\r\n", status.unwrap_or("500 x")),
-            };
-            let _gone = stream.write_all(reply.as_bytes()).await;
-        }
-    });
-    Node { address, ..Node::default() }
+    Node { address: serve(proxy, answer).await, ..Node::default() }
 }
 
 async fn node(answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> Node {
@@ -66,7 +49,7 @@ fn chain(network: &str, path: &str) -> Option<Value> {
 }
 
 async fn report_when(nodes: Vec<Node>, is_done: impl Fn(&ChainReport) -> bool) -> ChainReport {
-    let notes = watch::Sender::new(Notes::new(nodes.len(), 0));
+    let notes = watch::Sender::new(Notes::new(nodes.len(), Some(0)));
     let (_followers, deadline) = (
         crate::watch(subject(), nodes, &notes, &CatchUpTurns::default()),
         Instant::now() + Duration::from_secs(90),
@@ -301,7 +284,7 @@ async fn a_gap_is_read_with_the_standing_of_its_time_and_gives_no_vote() {
         _ if path.contains("/store/") => chain("c-1", path.strip_suffix("&height=3")?),
         _ => chain("c-1", path),
     });
-    let notes = watch::Sender::new(Notes::new(1, 0));
+    let notes = watch::Sender::new(Notes::new(1, Some(0)));
     let _followers = crate::watch(subject(), vec![later.await], &notes, &CatchUpTurns::default());
     let answer = WitnessResponse { gaps: vec![Heights { start: 1, end: 6 }], ..Default::default() };
 

@@ -5,7 +5,8 @@
 //! chain ID. Each node is read separately, so one node cannot hide what another one shows.
 //!
 //! `follow` and `stream` read nodes, and `wire` parses what they read. `notes` is the pure memory between them and the
-//! reports. `gaps` says which old blocks to read after an outage, and `hold` how long a key must not sign.
+//! reports. `gaps` says which old blocks to read after an outage, `start` when a key begins, and `hold` how long it
+//! must not sign. `reader` reads a chain once, for a command.
 
 pub mod address;
 mod commits;
@@ -14,15 +15,18 @@ mod follow;
 mod gaps;
 mod hold;
 mod notes;
+pub mod reader;
 pub mod rpc;
 mod slashing;
+mod start;
 mod stream;
 mod subscription;
 #[cfg(test)]
 mod testing;
 mod wire;
 
-pub use notes::{Notes, Start, is_routine};
+pub use notes::{Notes, is_routine};
+pub use start::Start;
 
 use interlock_core::ChainId;
 use std::path::PathBuf;

@@ -2,11 +2,12 @@
 
 use crate::gaps::GapCursor;
 use crate::hold::Hold;
+use crate::start::{FirstRequest, Sight, Start, StartWait};
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
 use interlock_proto::v1::{self, BlockOutcome, Standing};
 use interlock_proto::{WITNESSED_MAX, content_to_wire, position_to_wire};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -63,6 +64,8 @@ pub(crate) struct NodeNotes {
     /// It validates with the key, but no signer can have given it that key.
     has_key_file: bool,
     cursor: GapCursor,
+    /// The height of the last status whose commits were read, and when it was asked for.
+    look: Option<(u64, Instant)>,
 }
 
 /// The best that a node has shown about a height.
@@ -71,16 +74,6 @@ struct KnownBlock {
     block: v1::SeenBlock,
     node: usize,
     is_recorded: bool,
-}
-
-/// Whether a key may begin to sign.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Start {
-    Now,
-    /// The chain goes on without the key. The text says what the key waits for.
-    Later(String),
-    /// The text says what is not known. A refusal could stop a chain that needs this vote.
-    Undecided(String),
 }
 
 #[derive(Debug)]
@@ -96,23 +89,15 @@ pub struct Notes {
     gap_blocks: Vec<v1::SeenBlock>,
     /// The newest height that a validator node has asked to sign.
     pub asked_height: u64,
-    wait_blocks: usize,
-    /// The newest height with a signature of the key.
-    signed_height: u64,
-    /// New heights above it, at most `wait_blocks`.
-    quiet: BTreeSet<u64>,
-    /// As the guard cluster says. `None`: it has not answered yet.
-    is_starting: Option<bool>,
-    /// A request was let through. The key's own signatures must not start the wait again.
-    has_begun: bool,
+    wait: StartWait,
     /// No report has the newest finding of a key file yet.
     is_key_file_unsent: bool,
     hold: Hold,
 }
 
 impl Notes {
-    /// A starting key waits for `wait_blocks` new blocks without a signature of it.
-    pub fn new(nodes: usize, wait_blocks: usize) -> Self {
+    /// A starting key waits for `wait_blocks` new blocks without a signature of it. `None`: only beside a copy.
+    pub fn new(nodes: usize, wait_blocks: Option<usize>) -> Self {
         let head = Err("it has not answered yet".to_owned());
         let node = NodeNotes {
             name: String::new(),
@@ -128,6 +113,7 @@ impl Notes {
             has_key_file: false,
             is_unexplained: false,
             cursor: GapCursor::default(),
+            look: None,
         };
         Self {
             nodes: vec![node; nodes],
@@ -137,11 +123,7 @@ impl Notes {
             blocks: BTreeMap::new(),
             gaps: Vec::new(),
             gap_blocks: Vec::new(),
-            wait_blocks,
-            signed_height: 0,
-            quiet: BTreeSet::new(),
-            is_starting: None,
-            has_begun: false,
+            wait: StartWait::new(wait_blocks),
             is_key_file_unsent: false,
             hold: Hold::default(),
         }
@@ -214,6 +196,7 @@ impl Notes {
     /// Notes a signature of this signer. Another vote at its position is reported again, because now it can be judged.
     pub fn add_own(&mut self, position: Position, content: Content) {
         self.own.insert(position, content);
+        self.add_approved(position.height);
         if self.own.len() > OWN_KEPT {
             self.own.pop_first();
         }
@@ -223,8 +206,7 @@ impl Notes {
     }
 
     pub(crate) fn add_vote(&mut self, vote: Verified) {
-        self.signed_height = self.signed_height.max(vote.position.height);
-        self.quiet.retain(|height| *height > self.signed_height);
+        self.wait.add_vote(vote.position.height);
         if self.own.get(&vote.position) != Some(&vote.content)
             && self.votes.iter().all(|(known, _)| *known != vote)
         {
@@ -280,9 +262,8 @@ impl Notes {
     ) {
         let block = self.block(height, &commit, standing);
         commit.vote.into_iter().for_each(|vote| self.add_vote(vote));
-        let could_show_copy = is_new && standing == Standing::InSet && !self.is_old(height);
-        if could_show_copy && height > self.signed_height && self.quiet.len() < self.wait_blocks {
-            self.quiet.insert(height);
+        if standing == Standing::InSet && !self.is_old(height) {
+            self.wait.add_block(height, is_new);
         }
         let known = self.blocks.entry(height).or_insert(KnownBlock { block, node, is_recorded: false });
         // Only the node that has shown a block can say that it was rolled back. So no other one can hide it.
@@ -339,7 +320,11 @@ impl Notes {
             height,
             standing: standing.into(),
             waiting: match self.start() {
-                Start::Later(text) | Start::Undecided(text) if self.is_starting == Some(true) => Some(text),
+                Start::Later(text) | Start::Undecided(text) | Start::AfterCopy(text)
+                    if self.wait.is_starting == Some(true) && self.needs_blocks() =>
+                {
+                    Some(text)
+                }
                 _ => None,
             },
             blind: self.blindness(),
@@ -361,52 +346,64 @@ impl Notes {
                 !known.is_recorded || Some(*height) > oldest
             });
         }
-        self.is_starting = Some(answer.starting);
-        if !(answer.starting && answer.active) {
-            self.has_begun = false;
-            self.quiet.clear();
-        }
+        self.wait.follow(answer);
     }
 
     /// Whether the guard cluster has said that the key is past its start.
     pub fn has_started(&self) -> bool {
-        self.is_starting == Some(false)
+        self.wait.is_starting == Some(false)
     }
 
-    pub(crate) fn is_looking(&self) -> bool {
-        self.wait_blocks > 0 && self.is_starting != Some(false) && !self.has_begun
+    pub(crate) fn needs_blocks(&self) -> bool {
+        self.wait.needs_blocks()
+    }
+
+    /// Notes the height of a message that the guard cluster has approved or imported.
+    pub fn add_approved(&mut self, height: u64) {
+        self.wait.approved_height = self.wait.approved_height.max(height);
+    }
+
+    /// Notes a request of a validator node while the key is active.
+    pub fn add_request(&mut self, height: u64, at: Instant) {
+        self.wait.first_request.get_or_insert(FirstRequest { height, at });
+    }
+
+    /// A node was read up to `height`, which is zero after an error. Returns whether a request may wait for that.
+    pub(crate) fn end_look(&mut self, node: usize, height: u64, began_at: Instant) -> bool {
+        self.nodes[node].look = Some((height, began_at));
+        self.wait.is_looking()
+    }
+
+    /// A node that hangs must not stop a key for which no copy is known.
+    pub fn give_up_look(&mut self) {
+        self.wait.has_look_ended = true;
     }
 
     pub fn start(&self) -> Start {
-        if !self.is_looking() || self.quiet.len() >= self.wait_blocks {
-            return Start::Now;
-        }
-        let synced = || {
-            self.nodes.iter().filter_map(|node| {
-                Some((
-                    node,
-                    node.head.as_ref().ok().filter(|head| !head.catching_up && !self.is_old(head.height))?,
-                ))
-            })
+        let synced = self.nodes.iter().filter_map(|node| {
+            let head = node.head.as_ref().ok()?;
+            (!head.catching_up && !self.is_old(head.height)).then_some((node, head))
+        });
+        let sight = Sight {
+            has_looked: self.has_looked(),
+            stands_still: synced.clone().map(|(_, head)| head.stands_still).min() == Some(true),
+            is_essential: synced.filter_map(|(node, _)| node.is_essential).max(),
+            blindness: self.blindness(),
         };
-        let stands_still = synced().next().is_some() && synced().all(|(_, head)| head.stands_still);
-        if stands_still || synced().any(|(node, _)| node.is_essential == Some(true)) {
-            return Start::Now;
-        }
-        let text = format!("waits for {} blocks without a signature of this key", self.wait_blocks);
-        match self.blindness() {
-            _ if self.is_starting.is_none() => {
-                Start::Undecided("the guard cluster has not answered".to_owned())
-            }
-            Some(problem) => Start::Undecided(format!("{text}, but reads no chain node: {problem}")),
-            None if synced().all(|(node, _)| node.is_essential.is_none()) => Start::Undecided(text),
-            None => Start::Later(text),
-        }
+        self.wait.decide(self.asked_height, &sight)
+    }
+
+    /// Whether one node was read up to the first request, or each has had its chance since.
+    fn has_looked(&self) -> bool {
+        let Some(request) = self.wait.first_request else { return true };
+        let mut looks = self.nodes.iter().map(|node| node.look);
+        looks.clone().flatten().any(|(height, _)| height.saturating_add(1) >= request.height)
+            || looks.all(|look| look.is_some_and(|(_, began_at)| began_at >= request.at))
     }
 
     /// Lets requests through until the key is stopped again.
     pub fn begin(&mut self) {
-        self.has_begun |= self.is_looking();
+        self.wait.begin();
     }
 
     /// Why the first node cannot be read, if no node can.

@@ -34,7 +34,7 @@ fn answer(notes: &mut Notes, active: bool, starting: bool) {
 
 /// A starting key on a chain that goes on without it.
 fn waiting() -> Notes {
-    let mut notes = Notes::new(2, 2);
+    let mut notes = Notes::new(2, Some(2));
     (notes.nodes[0].head, notes.nodes[0].is_essential) = (head(false, false), Some(false));
     assert!(matches!(notes.start(), Start::Undecided(_)), "the key may have begun long ago");
     answer(&mut notes, true, true);
@@ -78,7 +78,7 @@ fn a_key_begins_after_new_blocks_without_its_signature_and_waits_again_after_a_f
 
 #[test]
 fn a_key_does_not_wait_for_a_chain_that_waits_for_it() {
-    assert_eq!(Notes::new(1, 0).start(), Start::Now);
+    assert_eq!(Notes::new(1, Some(0)).start(), Start::Now);
     let with = |first, second, is_essential| {
         let mut notes = waiting();
         (notes.nodes[0].head, notes.nodes[1].head, notes.nodes[0].is_essential) =
@@ -96,7 +96,7 @@ fn a_key_does_not_wait_for_a_chain_that_waits_for_it() {
 
 #[test]
 fn a_vote_is_reported_until_it_arrives_and_again_when_our_own_contradicts_it() {
-    let mut notes = Notes::new(1, 0);
+    let mut notes = Notes::new(1, Some(0));
     notes.add_own(vote(5).position, vote(5).content);
     notes.add_vote(vote(5));
     assert!(!notes.is_urgent());
@@ -114,7 +114,7 @@ fn a_vote_is_reported_until_it_arrives_and_again_when_our_own_contradicts_it() {
 #[test]
 fn blocks_stay_until_they_are_recorded_and_the_greatest_outcome_counts() {
     use BlockOutcome::{Missed, NotInSet, NotIncluded, Signed};
-    let mut notes = Notes::new(1, 0);
+    let mut notes = Notes::new(1, Some(0));
     notes.add_own(vote(3).position, vote(3).content);
     for (height, is_signed, is_in_set) in
         [(1, false, false), (2, false, true), (3, false, true), (4, true, true), (4, false, true)]
@@ -158,7 +158,7 @@ fn only_a_block_that_could_show_a_copy_is_quiet() {
 
 #[test]
 fn only_the_node_that_showed_a_block_can_roll_it_back() {
-    let mut notes = Notes::new(2, 0);
+    let mut notes = Notes::new(2, Some(0));
     notes.add_commit(0, 5, commit(5, true), Standing::InSet, true);
     let recorded = notes.report(true);
     notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
@@ -191,7 +191,7 @@ proptest::proptest! {
         runs in proptest::collection::vec((0..4_usize, 1..8_u32, 0..4_u32), 1..8),
     ) {
         use Process::{Down, WithKeyFile, WithOtherKeyFile, WithSigner};
-        let mut notes = Notes::new(1, 0);
+        let mut notes = Notes::new(1, Some(0));
         notes.nodes[0].is_local = is_local;
         let mut now = Instant::now();
 
@@ -220,7 +220,7 @@ proptest::proptest! {
 
 #[test]
 fn a_node_that_stops_has_no_key_file_and_a_finding_is_reported_at_once() {
-    let (mut notes, now) = (Notes::new(1, 0), Instant::now());
+    let (mut notes, now) = (Notes::new(1, Some(0)), Instant::now());
     notes.dialed("", true, now);
     for (seconds, is_found) in [(1, false), (2, true)] {
         let asked_at = now + Duration::from_secs(seconds);

@@ -118,7 +118,7 @@ impl World {
             chain: Vec::new(),
             kept,
             vote,
-            notes: Notes::new(2, 0),
+            notes: Notes::new(2, Some(0)),
             progress: Default::default(),
             guards: Guards::new(),
         }
@@ -168,7 +168,7 @@ impl World {
     fn round(&mut self, blocks: usize, duty: Duty, faults: &[Fault]) {
         self.chain.extend(vec![duty; blocks]);
         if faults.contains(&Fault::SignerDown) {
-            self.notes = Notes::new(2, 0);
+            self.notes = Notes::new(2, Some(0));
             self.progress = Default::default();
             return;
         }

@@ -45,9 +45,35 @@ pub struct NodeStatus {
     pub catching_up: bool,
 }
 
-/// Asks the node at `url` for the head of its chain.
-pub async fn head(url: &str) -> Result<Head, String> {
-    CometNode::at(url)?.head().await
+/// The newest block of a node that has caught up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewestBlock {
+    pub head: Head,
+    /// The oldest block that the node keeps.
+    pub(crate) earliest_height: u64,
+    pub(crate) time: OffsetDateTime,
+}
+
+impl NewestBlock {
+    /// Why the chain may be further. `None`: the block is recent.
+    pub fn outdated(&self) -> Option<String> {
+        check_age(self.time).err()
+    }
+
+    pub fn unless_outdated(self) -> Result<Self, String> {
+        let Some(outdated) = self.outdated() else { return Ok(self) };
+        Err(format!(
+            "{outdated}. A validator node stands still while its signer is stopped: use another node. If the whole chain stands \
+             still, state its height instead"
+        ))
+    }
+
+    pub fn of_chain(self, chain_id: &str) -> Result<Self, String> {
+        if self.head.chain_id != chain_id {
+            return Err(format!("it belongs to chain {:?}", self.head.chain_id));
+        }
+        Ok(self)
+    }
 }
 
 /// A client for one node. Its text form omits the path of the address, which may be a secret of the RPC provider.
@@ -92,39 +118,17 @@ impl CometNode {
             .fold(request, |request, (name, value)| request.header(name, value))
     }
 
-    /// The head of its chain. A node that is catching up or stands still gives an error.
-    pub async fn head(&self) -> Result<Head, String> {
-        match self.newest_block().await? {
-            (head, None) => Ok(head),
-            (_, Some(outdated)) => Err(format!(
-                "{outdated}. A validator node stands still while its signer is stopped: use another node. If the whole chain stands \
-                 still, state its height instead"
-            )),
-        }
-    }
-
-    /// The newest block of a node that has caught up. If the chain may be further, also the reason as text.
-    pub async fn newest_block(&self) -> Result<(Head, Option<String>), String> {
+    pub(crate) async fn newest_block(&self) -> Result<NewestBlock, String> {
         let body = self.get("/status").await?;
         let NodeStatus { head, catching_up } = status_of(&body)?;
         if catching_up {
             return Err("it is still catching up".to_owned());
         }
-        Ok((head, check_block_age(&body).err()))
+        Ok(NewestBlock { head, earliest_height: earliest_height(&body), time: block_time(&body)? })
     }
 
     pub async fn status(&self) -> Result<NodeStatus, String> {
         status_of(&self.get("/status").await?)
-    }
-
-    /// The commit of one height, as the node's JSON answer.
-    pub async fn commit(&self, height: u64) -> Result<Value, String> {
-        self.get(&format!("/commit?height={height}")).await
-    }
-
-    /// One page of the validators of a height, as the node's JSON answer. The first page is 1.
-    pub async fn validators(&self, height: u64, page: u64) -> Result<Value, String> {
-        self.get(&format!("/validators?height={height}&page={page}&per_page=100")).await
     }
 
     /// The voting power of one validator, and that of all. Without a height, it is the present one.
@@ -147,10 +151,13 @@ impl CometNode {
             for validator in &page.validators {
                 let power = number(&validator.voting_power)?;
                 (all, count) = (all.saturating_add(power), count + 1);
-                own = if validator.address == address { power } else { own };
+                own = if validator.address.eq_ignore_ascii_case(&address) { power } else { own };
             }
             if count >= number(&page.total)? {
                 return Ok((own, all));
+            }
+            if page.validators.is_empty() {
+                return Err(format!("it returned {count} of {} validators", page.total));
             }
         }
         Err(format!("it has more than {PAGES_MAX} pages of validators"))
@@ -222,12 +229,12 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
 }
 
 /// One field of an answer.
-pub fn field<'a>(body: &'a Value, pointer: &str) -> Result<&'a Value, String> {
+fn field<'a>(body: &'a Value, pointer: &str) -> Result<&'a Value, String> {
     body.pointer(pointer).ok_or_else(|| format!("its answer has no {pointer}"))
 }
 
 /// A height, which CometBFT writes as text.
-pub fn height_at(body: &Value, pointer: &str) -> Result<u64, String> {
+fn height_at(body: &Value, pointer: &str) -> Result<u64, String> {
     let height = field(body, pointer)?.as_str().ok_or("its height is not a string")?;
     height.parse().map_err(|_| format!("its height {height:?} is not a number"))
 }
@@ -238,10 +245,17 @@ fn with_result(body: Value) -> Value {
     if has_frame { body } else { json!({ "result": body }) }
 }
 
-pub(crate) fn check_block_age(body: &Value) -> Result<(), String> {
-    let block_time = field(body, "/result/sync_info/latest_block_time")?;
-    let block_time = block_time.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
-    let age = OffsetDateTime::now_utc() - block_time.ok_or("its latest_block_time is not a time")?;
+pub(crate) fn earliest_height(status: &Value) -> u64 {
+    height_at(status, "/result/sync_info/earliest_block_height").unwrap_or(1)
+}
+
+pub(crate) fn block_time(status: &Value) -> Result<OffsetDateTime, String> {
+    let text = field(status, "/result/sync_info/latest_block_time")?.as_str().unwrap_or_default();
+    OffsetDateTime::parse(text, &Rfc3339).map_err(|_| "its latest_block_time is not a time".to_owned())
+}
+
+pub(crate) fn check_age(block_time: OffsetDateTime) -> Result<(), String> {
+    let age = OffsetDateTime::now_utc() - block_time;
     if age > BLOCK_AGE_MAX {
         return Err(format!("its newest block is {} s old", age.whole_seconds()));
     }

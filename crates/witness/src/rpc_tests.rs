@@ -20,20 +20,19 @@ fn answer_of(block_time: &str, status: &str, catching_up: &str, height: &str) ->
     )
 }
 
-/// A node that gives this answer to one request.
-async fn node(answer: String) -> String {
-    node_with("/status", answer).await
+async fn head(url: &str) -> Result<Head, String> {
+    Ok(CometNode::at(url)?.newest_block().await?.unless_outdated()?.head)
 }
 
-/// Likewise, for a request of this path.
-async fn node_with(path: &'static str, answer: String) -> String {
+/// A node that gives this answer to one request.
+async fn node(answer: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut request = [0; 1024];
         let read = stream.read(&mut request).await.unwrap();
-        assert!(request[..read].starts_with(format!("GET {path} HTTP/1.1\r\n").as_bytes()));
+        assert!(request[..read].starts_with(b"GET /status HTTP/1.1\r\n"));
         stream.write_all(answer.as_bytes()).await.unwrap();
     });
     format!("http://{address}")
@@ -133,18 +132,5 @@ async fn a_missing_field_has_no_default() {
     for field in ["network", "catching_up", "latest_block_height", "latest_block_time"] {
         let url = node(answer("200", "false", "\"123\"").replace(field, "other")).await;
         assert!(head(&url).await.unwrap_err().contains(field), "{field}");
-    }
-}
-
-#[tokio::test]
-async fn commits_and_validators_are_asked_for_their_height_and_an_error_is_no_result() {
-    let http = |body: &Value| format!("HTTP/1.0 200 OK\r\n\r\n{body}");
-    for body in
-        [json!({"result": {"count": "1"}}), json!({"error": {"code": -32603}}), json!({"jsonrpc": "2.0"})]
-    {
-        let url = node_with("/commit?height=17", http(&body)).await;
-        assert_eq!(CometNode::at(&url).unwrap().commit(17).await.as_ref(), Ok(&body));
-        let url = node_with("/validators?height=17&page=2&per_page=100", http(&body)).await;
-        assert_eq!(CometNode::at(&url).unwrap().validators(17, 2).await, Ok(body));
     }
 }

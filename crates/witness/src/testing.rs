@@ -7,6 +7,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_privval::{BlockId, PartSetHeader, Timestamp, Vote, vote_sign_bytes};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpListener;
 
 pub(crate) const ADDRESS: &str = "ABABABABABABABABABABABABABABABABABABABAB";
 
@@ -48,4 +50,28 @@ pub(crate) fn check(commit: Value, height: u64) -> Result<SeenCommit, String> {
     serde_json::from_value::<CommitAnswer>(commit)
         .map_err(|error| error.to_string())?
         .check(&subject(), height)
+}
+
+/// Starts a node, and returns its address.
+///
+/// `proxy` gets each request first, and can answer it with a status line and headers.
+pub(crate) async fn serve(
+    mut proxy: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
+    answer: impl Fn(&str) -> Option<Value> + Send + 'static,
+) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = [0; 1024];
+            let read = stream.read(&mut request).await.unwrap();
+            let request = String::from_utf8_lossy(&request[..read]);
+            let reply = match (proxy(&request), request.split(' ').nth(1).and_then(&answer)) {
+                (None, Some(result)) => format!("HTTP/1.0 200 OK\r\n\r\n{}", json!({"result": result})),
+                (status, _) => format!("HTTP/1.0 {}\r\n\r\n", status.unwrap_or("500 x")),
+            };
+            let _gone = stream.write_all(reply.as_bytes()).await;
+        }
+    });
+    address
 }

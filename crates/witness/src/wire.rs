@@ -13,7 +13,8 @@ use serde::Deserialize;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Values of `block_id_flag`. A validator without a vote has a third one.
+/// Values of `block_id_flag`.
+const ABSENT: u8 = 1;
 const FOR_BLOCK: u8 = 2;
 const FOR_NIL: u8 = 3;
 
@@ -44,6 +45,8 @@ struct SignedHeader {
 struct Header {
     chain_id: String,
     height: String,
+    /// Only the witness needs it.
+    #[serde(default)]
     time: String,
     validators_hash: String,
 }
@@ -51,6 +54,8 @@ struct Header {
 #[derive(Deserialize)]
 struct Commit {
     round: i32,
+    /// Only a vote of the key needs it.
+    #[serde(default)]
     block_id: JsonBlockId,
     signatures: Vec<CommitSignature>,
 }
@@ -96,16 +101,41 @@ pub(crate) struct SeenCommit {
 
 impl CommitAnswer {
     pub(crate) fn check(self, subject: &Subject, height: u64) -> Result<SeenCommit, String> {
+        if !self.canonical {
+            return Err("it answers with another commit".to_owned());
+        }
+        let time = timestamp(&self.signed_header.header.time).ok_or("the time of a block is invalid")?;
+        let validators_hash = self.validators_hash().to_owned();
+        Ok(SeenCommit { unix_seconds: time.seconds, validators_hash, vote: self.vote(subject, height)? })
+    }
+
+    pub(crate) fn validators_hash(&self) -> &str {
+        &self.signed_header.header.validators_hash
+    }
+
+    /// A missing vote proves something only if the commit says what each validator did.
+    pub(crate) fn check_complete(&self) -> Result<(), String> {
+        let mut flags = self.signed_header.commit.signatures.iter().map(|signature| signature.block_id_flag);
+        if let Some(flag) = flags.clone().find(|flag| ![ABSENT, FOR_BLOCK, FOR_NIL].contains(flag)) {
+            return Err(format!("a signature has an unknown block_id_flag: {flag}"));
+        }
+        if flags.any(|flag| flag == FOR_BLOCK) {
+            Ok(())
+        } else {
+            Err("the commit has no signature".to_owned())
+        }
+    }
+
+    /// The vote of the key, for the block or for nil.
+    pub(crate) fn vote(self, subject: &Subject, height: u64) -> Result<Option<Verified>, String> {
         let SignedHeader { header, commit } = self.signed_header;
-        if !self.canonical
-            || header.chain_id != subject.chain_id.as_str()
-            || header.height != height.to_string()
-        {
+        if header.chain_id != subject.chain_id.as_str() || header.height != height.to_string() {
             return Err("it answers with another commit".to_owned());
         }
         let address = hex::encode_upper(subject.address);
         let is_ours = |it: &CommitSignature| {
-            it.validator_address == address && [FOR_BLOCK, FOR_NIL].contains(&it.block_id_flag)
+            it.validator_address.eq_ignore_ascii_case(&address)
+                && [FOR_BLOCK, FOR_NIL].contains(&it.block_id_flag)
         };
         let vote = commit.signatures.into_iter().find(is_ours).map(|ours| JsonVote {
             msg_type: SignedMsgType::Precommit.into(),
@@ -116,11 +146,7 @@ impl CommitAnswer {
             validator_address: ours.validator_address,
             signature: ours.signature,
         });
-        Ok(SeenCommit {
-            unix_seconds: timestamp(&header.time).ok_or("the time of a block is invalid")?.seconds,
-            validators_hash: header.validators_hash,
-            vote: vote.map(|vote| vote.verify(subject, true)).transpose()?,
-        })
+        vote.map(|vote| vote.verify(subject, true)).transpose()
     }
 }
 

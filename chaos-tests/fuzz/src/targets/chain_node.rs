@@ -65,7 +65,7 @@ fn report_after(time: Duration, wait_blocks: usize, answers: Answers) -> ChainRe
         verify: Box::new(|_, _| true),
     };
     answers.serve(async |url| {
-        let notes = watch::Sender::new(Notes::new(1, wait_blocks));
+        let notes = watch::Sender::new(Notes::new(1, Some(wait_blocks)));
         let _followers = interlock_witness::watch(
             subject,
             vec![interlock_witness::Node { address: url, ..Default::default() }],
@@ -73,7 +73,7 @@ fn report_after(time: Duration, wait_blocks: usize, answers: Answers) -> ChainRe
             &interlock_witness::CatchUpTurns::default(),
         );
         tokio::time::sleep(time).await;
-        notes.send_replace(Notes::new(1, 0)).report(true)
+        notes.send_replace(Notes::new(1, Some(0))).report(true)
     })
 }
 

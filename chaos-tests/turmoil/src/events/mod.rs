@@ -208,7 +208,7 @@ impl Fleet {
         self.power(members, false).await;
 
         let (id, cluster) = (members[2] + 1, ClusterId([2; 16]));
-        let head = FloorSource::Head { chain_id: observer::CHAIN.parse()?, height: 1, is_typed: true };
+        let head = FloorSource::Head { chain_id: observer::CHAIN.parse()?, height: 1 };
         let state = restored_record(&file.backup.state, cluster, &[head], "all nodes were lost")?;
         let first = FoundingMember { id, peer_address: peer_address(id), client_address: client_address(id) };
         let disk = &self.machines[&id].0;

@@ -3,6 +3,7 @@
 
 use crate::guard::{Guard, Running, guard_section, tls, write_node};
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
+use interlock_testkit::http_server::{Server, response};
 
 /// A guard cluster whose key has signed, a backup of it, and signatures after the backup.
 struct Disaster {
@@ -274,27 +275,24 @@ fn nothing_is_restored_without_a_word_on_what_was_signed_since() {
     guard.refused(&format!("{restore} --claims claims"), 2, "IL-0021");
 }
 
-/// A CometBFT node that answers one request with its status.
-pub(crate) fn rpc(chain: &str, height: u64, catching_up: bool) -> (String, std::thread::JoinHandle<()>) {
-    use std::io::{Read as _, Write as _};
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let body = serde_json::json!({"result": {
-        "node_info": {"network": chain},
-        "sync_info": {
-            "latest_block_height": height.to_string(),
-            "latest_block_time": "2100-01-01T00:00:00Z",
-            "catching_up": catching_up,
-        },
-    }});
-    let thread = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        let mut request = [0; 1024];
-        let read = stream.read(&mut request).unwrap();
-        assert!(request[..read].starts_with(b"GET /status HTTP/1.1\r\n"));
-        write!(stream, "HTTP/1.0 200 OK\r\n\r\n{body}").unwrap();
+/// A CometBFT node whose commits have no vote of the key, and its URL.
+pub(crate) fn rpc(chain: &str, height: u64, catching_up: bool) -> (String, Server) {
+    let chain = chain.to_owned();
+    let node = Server::start(move |request| {
+        let result = match request.what.strip_prefix("GET /commit?height=") {
+            Some(asked) => crate::commits::commit(&chain, asked.parse().unwrap(), "A0", None),
+            None => serde_json::json!({
+                "node_info": {"network": chain},
+                "sync_info": {
+                    "latest_block_height": height.to_string(),
+                    "latest_block_time": "2100-01-01T00:00:00Z",
+                    "catching_up": catching_up,
+                },
+            }),
+        };
+        response("200 OK", &serde_json::json!({"result": result}).to_string())
     });
-    (url, thread)
+    (node.url(), node)
 }
 
 #[test]
@@ -311,11 +309,11 @@ fn a_chains_head_becomes_a_floor_with_a_margin() {
     for (chain, catching_up, exit, code) in [(CHAIN, true, 3, "IL-0083"), ("other", false, 2, "IL-0082")] {
         let (url, node) = rpc(chain, 1000, catching_up);
         guard.refused(&format!("{restore} {url}"), exit, code);
-        node.join().unwrap();
+        node.end();
     }
     let (url, node) = rpc(CHAIN, 1000, false);
     let restored = scratch.run(&format!("{restore} {url}"));
-    node.join().unwrap();
+    node.end();
     // The largest reserved window has 8 heights, and the margin is 16.
     assert!(restored.code == 0 && restored.stderr.contains("reached height 7, now 1024"), "{restored:?}");
 }

@@ -99,7 +99,7 @@ fn a_mistyped_height_has_a_way_out_while_nothing_was_approved() {
         let (url, node) = rpc(chain, 1797, false);
         let error = guard.refused(&format!("{mistyped} --comet-rpc {url}"), exit, code);
         assert!(error.contains(part), "{error}");
-        node.join().unwrap();
+        node.end();
     }
     assert_eq!(guard.scratch.run(&mistyped).code, 0);
     write_signer(&guard, "signer.toml", "alpha", "chain-1", "key.json");
@@ -111,7 +111,7 @@ fn a_mistyped_height_has_a_way_out_while_nothing_was_approved() {
     let (url, node) = rpc("chain-1", 9000, false);
     let add = format!("{} --at-height 1797 --comet-rpc {url}", add_without_claim(&public));
     let added = guard.scratch.run(&add);
-    node.join().unwrap();
+    node.end();
     assert!(added.code == 0 && added.stderr.contains("the chain is at height 9000"), "{added:?}");
     let again = guard.scratch.run("signer enroll --again --config signer.toml");
     assert!(again.code == 0 && again.stderr.contains("floor height 1797,"), "{again:?}");

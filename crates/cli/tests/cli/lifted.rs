@@ -1,6 +1,7 @@
 //! Lifts a quarantine because recent blocks contain no signature of the key. An answer that does not prove this must
 //! not lift it.
 
+use crate::commits::{FOR_BLOCK, FOR_NIL, OTHER, commit, our_vote};
 use crate::guard::{Guard, Running, guard_section, tls, write_node};
 use crate::support::Scratch;
 use crate::validator::{CHAIN, write_key};
@@ -11,7 +12,6 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 const NEWEST: u64 = 500;
-const OTHER: &str = "0101010101010101010101010101010101010101";
 
 /// The answers of a simulated chain node, and its faults.
 #[derive(Debug, Clone)]
@@ -21,7 +21,7 @@ struct Tale {
     catching_up: bool,
     newest: u64,
     /// A signature at one height, beside that of another validator.
-    signature: (u64, Value),
+    signature: Option<(u64, Value)>,
     /// At this height, the node answers with the height below.
     off_by_one: Option<u64>,
     /// After this number of answers, the node refuses connections.
@@ -43,7 +43,7 @@ impl Tale {
             commit_chain: CHAIN,
             catching_up: false,
             newest: NEWEST,
-            signature: (NEWEST, json!({"block_id_flag": 1, "validator_address": ""})),
+            signature: None,
             off_by_one: None,
             answers: usize::MAX,
             bonded_after: 0,
@@ -53,9 +53,10 @@ impl Tale {
         }
     }
 
-    fn signed(height: u64, flag: u64, address: &str) -> Self {
-        let signature = json!({"block_id_flag": flag, "validator_address": address});
-        Self { signature: (height, signature), address: address.to_owned(), ..Self::clean() }
+    fn signed(height: u64, flag: u8, address: &str) -> Self {
+        let mut signature = our_vote(height, flag);
+        signature["validator_address"] = address.into();
+        Self { signature: Some((height, signature)), address: address.to_owned(), ..Self::clean() }
     }
 
     fn answer(&self, path: &str) -> Value {
@@ -79,16 +80,10 @@ impl Tale {
             return json!({"result": {"block_height": height, "validators": validators, "total": total}});
         }
         let asked: u64 = path.strip_prefix("/commit?height=").unwrap().parse().unwrap();
-        let mut signatures = vec![json!({"block_id_flag": 2, "validator_address": OTHER})];
-        signatures.extend((asked == self.signature.0).then(|| self.signature.1.clone()));
-        let height = (asked - u64::from(self.off_by_one == Some(asked))).to_string();
-        json!({"result": {"canonical": true, "signed_header": {
-            "header": {
-                "chain_id": self.commit_chain, "height": height,
-                "validators_hash": if asked > self.bonded_after { "B0" } else { "A0" },
-            },
-            "commit": {"height": height, "signatures": signatures},
-        }}})
+        let vote = self.signature.clone().filter(|(height, _)| *height == asked).map(|(_, vote)| vote);
+        let height = asked - u64::from(self.off_by_one == Some(asked));
+        let validators_hash = if asked > self.bonded_after { "B0" } else { "A0" };
+        json!({"result": commit(self.commit_chain, height, validators_hash, vote)})
     }
 }
 
@@ -144,30 +139,48 @@ fn a_quarantine_is_lifted_only_by_a_whole_span_without_a_signature() {
     let (guard, address) = restored();
     let clean = || Tale { address: address.clone(), ..Tale::clean() };
     let first = NEWEST - 99;
-    for (tale, exit, code, part) in [
-        (Tale::signed(NEWEST, 2, &address), 1, "IL-0085", "signed height 500"),
-        (Tale::signed(first, 2, &address), 1, "IL-0085", "signed height 401"),
-        (Tale::signed(450, 3, &address.to_lowercase()), 1, "IL-0085", "signed height 450"),
+    let cases = [
+        (Tale::signed(NEWEST, FOR_BLOCK, &address), 1, "IL-0085", "signed height 500"),
+        (Tale::signed(first, FOR_BLOCK, &address), 1, "IL-0085", "signed height 401"),
+        (Tale::signed(450, FOR_NIL, &address.to_lowercase()), 1, "IL-0085", "signed height 450"),
         (Tale::signed(450, 4, &address), 3, "IL-0083", "height 450"),
         (Tale { catching_up: true, ..clean() }, 3, "IL-0083", "catching up"),
         (Tale { chain: "other", ..clean() }, 2, "IL-0005", "other"),
-        (Tale { commit_chain: "other", ..clean() }, 3, "IL-0083", "other"),
-        (Tale { off_by_one: Some(first), ..clean() }, 3, "IL-0083", "returned height 400"),
+        (Tale { commit_chain: "other", ..clean() }, 3, "IL-0083", "another commit"),
+        (
+            Tale { signature: Some((450, our_vote(449, FOR_BLOCK))), ..clean() },
+            3,
+            "IL-0083",
+            "invalid signature",
+        ),
+        (
+            Tale { off_by_one: Some(first), ..clean() },
+            3,
+            "IL-0083",
+            "height 401: it answers with another commit",
+        ),
         (Tale { newest: 99, ..clean() }, 3, "IL-0083", "99 blocks"),
         // Not a validator up to height 430, which is in the checked span.
         (Tale { bonded_after: 430, ..clean() }, 1, "IL-0152", "not a validator at height 430"),
         // Enough answers for the status, two pages of validators and 99 of 100 commits.
         (Tale { answers: 102, ..clean() }, 3, "IL-0083", "height 401"),
         (Tale { answers: 0, ..clean() }, 3, "IL-0083", "refused"),
-    ] {
-        let told = format!("{tale:?}");
-        let node = chain_node(tale);
-        let error = guard.refused(&lift("val", &node.url(), 100), exit, code);
-        node.end();
-        assert!(error.contains(part), "{told}: {error}");
-        assert!(code != "IL-0085" || error.contains(&address), "{told}: {error}");
-        assert_eq!(guard.json("key show val")["state"], "quarantined", "{told}");
-    }
+    ];
+    // A failed request is repeated for seconds, so the cases run side by side.
+    std::thread::scope(|scope| {
+        for (tale, exit, code, part) in cases {
+            let (guard, address) = (&guard, &address);
+            scope.spawn(move || {
+                let told = format!("{tale:?}");
+                let node = chain_node(tale);
+                let error = guard.refused(&lift("val", &node.url(), 100), exit, code);
+                node.end();
+                assert!(error.contains(part), "{told}: {error}");
+                assert!(code != "IL-0085" || error.contains(address), "{told}: {error}");
+            });
+        }
+    });
+    assert_eq!(guard.json("key show val")["state"], "quarantined");
 
     let node = chain_node(clean());
     let url = node.url();
@@ -191,7 +204,7 @@ fn a_quarantine_is_lifted_only_by_a_whole_span_without_a_signature() {
 #[test]
 fn a_signature_older_than_the_span_does_not_count() {
     let (guard, address) = restored();
-    let node = chain_node(Tale::signed(NEWEST - 10, 2, &address));
+    let node = chain_node(Tale::signed(NEWEST - 10, FOR_BLOCK, &address));
     let url = node.url();
     guard.refused(&lift("val", &url, 11), 1, "IL-0085");
     let lifted = guard.scratch.run(&format!("{} {}", lift("val", &url, 10), guard.lost_signers()));
@@ -219,7 +232,7 @@ fn a_stopped_validator_is_known_by_new_blocks() {
     let stopped = check(grows.clone());
     assert!(stopped.code == 0 && stopped.stdout.starts_with("stopped: "), "{stopped:?}");
     // It signs the second new block, after the one that may have been on its way.
-    let signature = (NEWEST + 4, json!({"block_id_flag": 2, "validator_address": address}));
+    let signature = Some((NEWEST + 4, our_vote(NEWEST + 4, FOR_BLOCK)));
     let signs = check(Tale { signature, ..grows.clone() });
     assert!(signs.code == 1 && signs.stderr.contains("IL-0085"), "{signs:?}");
     let alone = check(Tale { grows: false, alone: true, ..grows.clone() });

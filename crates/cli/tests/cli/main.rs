@@ -16,6 +16,7 @@ mod bad_configuration;
 mod bench;
 mod chaos;
 mod chaos_chain;
+mod commits;
 mod credentials;
 mod demo;
 mod doctor;

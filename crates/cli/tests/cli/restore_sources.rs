@@ -95,8 +95,8 @@ fn the_new_cluster_has_the_floor_of_every_chain_and_can_be_restored_again() {
     let [(first, one), (second, other)] = [rpc("chain-a", 100, false), rpc("chain-b", 200, false)];
     let create = format!("{RESTORE} --comet-rpc {first} --comet-rpc {second} --reason flood --yes");
     let made = answer(&scratch, &create, 0);
-    one.join().unwrap();
-    other.join().unwrap();
+    one.end();
+    other.end();
 
     write_node(&scratch, "next", 1, "data-next", &[1]);
     scratch.write("data-new/doubt", "two nodes disagree\n");
@@ -122,7 +122,7 @@ fn a_source_that_fails_ends_the_restore_although_another_covers_the_key() {
             scratch.run(&format!("{RESTORE} --chain-height chain-a=100 {source} --reason flood --yes"));
         assert_eq!(ended.code, exit, "{ended:?}");
     }
-    node.join().unwrap();
+    node.end();
     assert!(!scratch.path("data-new").exists());
 }
 

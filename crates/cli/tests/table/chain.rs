@@ -95,7 +95,7 @@ fn key_file(kind: Kind) -> String {
 
 pub(crate) struct Chain {
     kind: Kind,
-    rpc: Arc<Rpc>,
+    pub(crate) rpc: Arc<Rpc>,
     pub(crate) beacon_nodes: [BeaconNode; 2],
     /// The content of the section of the witness.
     pub(crate) witness: String,
@@ -114,7 +114,7 @@ impl Chain {
             Kind::Ethereum => format!("beacon_nodes = {:?}", beacon_nodes.each_ref().map(|node| &node.url)),
             _ => format!("rpc_addresses = ['http://{}']", listener.local_addr().unwrap()),
         };
-        let rpc = Rpc::new(CHAIN_ID, &ed25519().verifying_key(), 4);
+        let rpc = Rpc::with_address(CHAIN_ID, &public_key(kind).address().unwrap_or_default(), 4);
         rpc.commit(1);
         runtime.spawn(Arc::clone(&rpc).serve(listener));
 

@@ -146,7 +146,10 @@ impl World {
         self.reports(&["frozen"]);
         self.chain.copy_stops();
         self.stops();
-        self.continue_after(height, Outcome::Signs);
+
+        // The key begins after two final blocks without the copy.
+        self.chain.rpc.commit((height + 3).cast_signed());
+        self.continue_after(height + 3, Outcome::Signs);
     }
 
     fn export_and_import(&mut self, outcome: Outcome) {

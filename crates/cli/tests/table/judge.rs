@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The block of the chain, and one that conflicts with it.
 pub(crate) const BLOCK: u8 = 1;
-const RIVAL: u8 = 2;
+pub(crate) const RIVAL: u8 = 2;
 
 impl World {
     pub(crate) fn running(&self) -> Vec<usize> {
@@ -127,11 +127,15 @@ impl World {
             let has_step = ["proposal", "prevote", "precommit"].iter().any(|step| signature.contains(step));
             assert!(!has_step || world.kind.protocol() == Protocol::Cometbft, "{signature}");
 
-            // A restored cluster has one node. The watched node only passes on votes, and stays at block 1.
+            // A restored cluster has one node. The watched node only passes on votes, and stays at its block.
             let watched = &status["keys"][0]["activity"]["chain"]["nodes"][0];
-            let is_stuck = watched["height"] == 1 && watched["live_votes"] == true;
-            let is_expected = |kind| {
-                kind == "witness_blind" && is_stuck || kind == "too_few_voters" && world.members.len() == 1
+            let (missed, final_height) = world.chain.rpc.missed();
+            let is_stuck = watched["height"] == final_height + 1 && watched["live_votes"] == true;
+            let is_expected = |kind| match kind {
+                "witness_blind" => is_stuck,
+                "missing_blocks" => is_stuck && missed.contains(&final_height),
+                "too_few_voters" => world.members.len() == 1,
+                _ => false,
             };
             let has_standbys = status["keys"][0]["standbys"].as_array()?.len() == world.machines.len() - 1;
             if has_signed && problems(status).all(is_expected) && (has_standbys || world.mode == Mode::Shared)

@@ -168,6 +168,8 @@ impl Shared {
                 key_id: wire.key_id,
                 lease: wire.lease,
                 active: record.state.name() == StateName::Active,
+                stays_stopped: record.state.stays_stopped(),
+                version: Some(record.version),
                 shared: wire.shared,
                 approved: wire.approved,
                 approved_payload: content.map(|content| content.payload.0.to_vec()),

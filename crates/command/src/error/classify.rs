@@ -81,6 +81,7 @@ fn report_code(error: &interlock_signer::ReportError) -> &'static Code {
     match error {
         ReportError::Guard(error) => guard_code(error),
         ReportError::Unreadable(error) => watermark_code(error),
+        ReportError::Memory(_) => &codes::SIGNER_FAILED,
     }
 }
 

@@ -24,6 +24,7 @@ pub(crate) fn rules_of(version: u32) -> OldRules {
         allows_two_protocols: version < 8,
         lacks_default_freeze: version < 8,
         lacks_accounts: version < 9,
+        lacks_stated_progress: version < 10,
     }
 }
 

@@ -160,6 +160,7 @@ fn rules_10() -> State {
         watermarks: [(key_id(COMETBFT), vec![(Some(signer(1)), history)])].into(),
         statements: vec![(key_id(COMETBFT), statement(Scope::Key))],
         chains: vec![(chain(COMETBFT), statement(Scope::Chain))],
+        ..Sources::default()
     };
     let cluster = ClusterId([11; 16]);
     let mut state = decoded("state-rules-8").restored(cluster, &reason("lost"), sources);

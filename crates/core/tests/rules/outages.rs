@@ -1,9 +1,10 @@
 //! R13 after an outage: the chain's own height passes, and a wrong one costs no more than the outage did.
 
 use crate::build::{CLUSTER, COMETBFT, Machine, holder, intent, key_id};
-use interlock_core::cometbft::{Position, Step};
+use interlock_core::book::Sources;
+use interlock_core::cometbft::{CometbftClaim, Position, Step};
 use interlock_core::events::Stamp;
-use interlock_core::{Action, Command, Epoch, Intent, Policy, State, Verdict, Windows};
+use interlock_core::{Action, Claim, ClusterId, Command, Epoch, Intent, Policy, State, Verdict, Windows};
 use proptest::prelude::*;
 
 const LIMIT: u64 = 10_000;
@@ -39,7 +40,7 @@ impl Cluster {
     }
 
     /// Whether the holder may sign a vote at this height.
-    fn signs(&mut self, height: u64, unix_ms: u64, seen_height: Option<u64>) -> bool {
+    fn signs(&mut self, height: u64, unix_ms: u64, seen_block_ms: Option<u64>) -> bool {
         let vote = Intent::Cometbft(intent(Position { height, round: 0, step: Step::Prevote }, 1, 1, "node"));
         let (holder, epoch) = (holder(0, 1), Epoch(1));
         let action = match self.windows {
@@ -48,7 +49,7 @@ impl Cluster {
         };
         let request = Command { cluster: CLUSTER, key: key_id(COMETBFT), action };
 
-        if let Some(explanation) = self.leader.explanation(&request, unix_ms, seen_height) {
+        if let Some(explanation) = self.leader.explanation(&request, unix_ms, seen_block_ms) {
             self.commit(&explanation, unix_ms);
         }
         match (self.commit(&request, unix_ms), &mut self.windows) {
@@ -83,15 +84,39 @@ proptest! {
         prop_assert!(cluster.signs(last, last * block_ms + halt_ms, None));
         let height = last + missed;
         let now = height * block_ms + halt_ms;
-        let signs = |height, now, seen_height| cluster.clone().signs(height, now, seen_height);
+        let signs = |height, now, seen_block_ms| cluster.clone().signs(height, now, seen_block_ms);
 
         let is_fixed = max_jump_heights != LIMIT;
         let passes = !is_fixed || missed <= max_jump_heights;
         prop_assert_eq!(signs(height, now, None), passes, "by the time");
-        prop_assert_eq!(signs(height, 0, Some(height - 1)), passes, "by another node, with a wrong clock");
 
         let wrong = last + 2 * missed + LIMIT.max(max_jump_heights) + 1;
-        prop_assert!(!signs(wrong, now, None) && !signs(wrong, now, Some(height)), "the holder's node is wrong");
-        prop_assert_eq!(signs(height, now, Some(u64::MAX)), passes, "the other node is wrong");
+        prop_assert!(!signs(wrong, now, None) && !signs(wrong, now, Some(1)), "the nodes are wrong");
+        prop_assert_eq!(signs(height, now, Some(u64::MAX)), passes, "the witness is wrong");
+
+        let restored = cluster.leader.restored(ClusterId([9; 16]), &"lost".parse().unwrap(), Sources::default());
+        let by_time = |state: &State| state.height_by_time(key_id(COMETBFT), now, None);
+        prop_assert_eq!(by_time(&restored), by_time(&cluster.leader));
+    }
+
+    #[test]
+    fn a_key_that_has_never_signed_gets_its_block_time_from_a_witness_and_its_time_from_the_log(
+        block_ms in (30..6_000_u64).prop_map(|half| 2 * half),
+        stated in 1..20_000_000_u64,
+        missed in LIMIT + 1..20_000_000,
+    ) {
+        let mut cluster = Cluster::new(Policy::default());
+        let import = Action::Import {
+            expected_version: cluster.leader.key(key_id(COMETBFT)).unwrap().version,
+            claim: Claim::Cometbft(CometbftClaim::floor(stated)),
+            jump_confirmed: true,
+            reason: "looked up".parse().unwrap(),
+        };
+        cluster.commit(&Command { cluster: CLUSTER, key: key_id(COMETBFT), action: import }, stated * block_ms);
+
+        let (height, outage_ms) = (stated + missed, missed * block_ms);
+        let signs = |height, seen_block_ms| cluster.clone().signs(height, stated * block_ms + outage_ms, seen_block_ms);
+        prop_assert!(signs(height, Some(block_ms)) && !signs(height, None));
+        prop_assert!(!signs(stated + outage_ms / 60 + LIMIT + 1, Some(0)), "no chain is that fast");
     }
 }

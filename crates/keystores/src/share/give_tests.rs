@@ -116,6 +116,8 @@ impl World {
             }),
             epoch: Epoch(1),
             active: true,
+            stays_stopped: false,
+            version: None,
             shared: false,
             approved: Some(position),
             content: Some(content),

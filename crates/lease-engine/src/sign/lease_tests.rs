@@ -21,6 +21,8 @@ fn view(holder: &str, epoch: u64, approved: u64) -> Option<KeyView> {
         holder: Some(process(holder)),
         epoch: Epoch(epoch),
         active: true,
+        stays_stopped: false,
+        version: None,
         shared: false,
         approved: Some(position(approved)),
         content: None,

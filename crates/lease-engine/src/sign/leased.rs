@@ -9,6 +9,7 @@ use super::signing_state::{Asking, SigningState};
 use super::window::{Extending, HeldLease};
 use super::{ANSWER_MARGIN, Refused, finish_by, is_about_the_lease};
 use crate::health::{AskedLater, KeyBoard, Wait, WatermarkLost};
+use crate::memory::Remembered;
 use crate::timing::{Timing, Undecided};
 use interlock_client::{GuardClient, KeyView, Permit};
 use interlock_core::cometbft::Position;
@@ -44,6 +45,8 @@ pub struct LeasedSigner {
     pub guard: GuardClient,
     pub(crate) me: Holder,
     pub view: watch::Receiver<Option<KeyView>>,
+    /// What earlier processes of this signer knew.
+    pub(crate) remembered: Option<Remembered>,
     pub health: KeyBoard,
     pub metrics: KeyMetrics,
     /// Shared by all keys of the process: the first local watermark that failed.
@@ -260,6 +263,7 @@ impl LeasedSigner {
         let mark = request.mark;
         let height = mark.position.height;
         state.watermark.check(mark).inspect_err(|refusal| self.note_failure(refusal))?;
+        self.check_cluster()?;
         if let Some(other) = state.window.epoch().filter(|open| *open < epoch) {
             state.lose_window(other);
         }
@@ -288,6 +292,18 @@ impl LeasedSigner {
             return Err(Refused::Late);
         }
         self.sign_approved(&mut state, pending, permit, request, in_flight).await
+    }
+
+    /// Refuses a guard cluster that has gone back. A view with a lease of this process is newer than all that earlier
+    /// processes knew. So it needs no confirmed read. A shared key has no such view.
+    fn check_cluster(&self) -> Result<(), Refused> {
+        let view = self.view.borrow();
+        let own = view.as_ref().filter(|view| view.holder.as_ref() == Some(&self.me));
+        let Some((remembered, view)) = self.remembered.zip(own) else { return Ok(()) };
+        match remembered.lost_by(self.guard.cluster(), view) {
+            Some(lost) => Err(Refused::ClusterWentBack { lost }),
+            None => Ok(()),
+        }
     }
 
     /// Asks the cosigners of a split key, so that their round trip runs beside that of the approval.

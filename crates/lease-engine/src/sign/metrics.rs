@@ -50,7 +50,7 @@ impl Outcome {
 
     fn of(refused: &Refused) -> Self {
         match refused {
-            Refused::Local(_) => Self::RefusedHere,
+            Refused::Local(_) | Refused::ClusterWentBack { .. } => Self::RefusedHere,
             Refused::NoLease { .. } => Self::NoLease,
             Refused::Denied(_) => Self::Refused,
             Refused::Unavailable(_) => Self::Unavailable,

@@ -54,6 +54,11 @@ pub const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 pub enum Refused {
     #[error("{0}")]
     Local(#[from] LocalRefusal),
+    #[error(
+        "the guard cluster has lost {lost}, which this signer remembers. If its nodes came back from snapshots, restore it: \
+         docs/guide/restore.md"
+    )]
+    ClusterWentBack { lost: String },
     /// Another process has the lease, or no process has it.
     #[error("{text}")]
     NoLease {
@@ -89,7 +94,7 @@ impl From<SignError> for Refused {
 impl Refused {
     pub fn cause(&self) -> RefusalCause {
         match self {
-            Self::Local(_) => RefusalCause::LocalWatermark,
+            Self::Local(_) | Self::ClusterWentBack { .. } => RefusalCause::LocalWatermark,
             Self::NoLease { .. } => RefusalCause::Rule(Rule::HolderMatches.number()),
             Self::Denied(refusal) => RefusalCause::Rule(refusal.rule),
             Self::Unavailable(_) | Self::Unknown(_) => RefusalCause::GuardCluster,
@@ -119,7 +124,7 @@ impl Refused {
             Self::Local(LocalRefusal::Failed { .. }) => true,
             // A standby whose key store works can take the lease.
             Self::KeyStore(error) => !matches!(error, StoreError::TooLong { .. }),
-            Self::Local(_) | Self::Internal(_) => false,
+            Self::Local(_) | Self::ClusterWentBack { .. } | Self::Internal(_) => false,
         }
     }
 }

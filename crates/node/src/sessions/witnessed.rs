@@ -20,6 +20,8 @@ const NOTE_BLOCKS_MAX: usize = 256;
 /// The heights that are shown come from this many blocks. So a false height does not stay long.
 const NEWEST_BLOCKS: usize = 256;
 const HEIGHTS_SHOWN: u64 = 100;
+/// The times of blocks are in seconds, so fewer give no block time.
+const TIMED_HEIGHTS_MIN: u64 = 10;
 /// A witness reports at least every 3 s. After this time, what it said about the present no longer counts.
 const VIEW_LASTS: Duration = Duration::from_secs(10);
 /// How long a foreign signature is a problem, and a key without reports is remembered.
@@ -150,6 +152,16 @@ impl WitnessedKey {
             let lacking = newest.clone().take(of).filter(lacks_vote).count();
             (lacking >= least).then(|| (lacking, newest.clone().take(of).count()))
         })
+    }
+
+    /// The mean block time of the newest reported blocks.
+    pub(crate) fn block_ms(&self) -> Option<u64> {
+        let (newest, _) = self.blocks.back()?;
+        let (oldest, _) = self.blocks.get(self.blocks.len().saturating_sub(NEWEST_BLOCKS))?;
+        let heights =
+            newest.height.checked_sub(oldest.height).filter(|heights| *heights >= TIMED_HEIGHTS_MIN)?;
+        let seconds = u64::try_from(newest.unix_seconds.checked_sub(oldest.unix_seconds)?).ok()?;
+        Some(seconds.saturating_mul(1_000) / heights)
     }
 
     pub(crate) fn unrecorded(&self) -> Vec<Block> {

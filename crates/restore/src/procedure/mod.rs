@@ -10,6 +10,7 @@ pub(crate) mod origin;
 pub(crate) mod scripted;
 pub(crate) mod sources;
 pub(crate) mod survey;
+mod votes;
 
 use interlock_node::NodeConfig;
 use origin::OriginView;

@@ -5,6 +5,7 @@ use super::origin::{Notes, Origin};
 use super::render;
 use super::sources::Sources;
 use super::survey::Survey;
+use super::votes;
 use crate::FloorSource;
 use futures::future::join_all;
 use interlock_core::cometbft::CometbftClaim;
@@ -15,7 +16,7 @@ use interlock_core::{
     Verdict, Watermark,
 };
 use interlock_node::{BackupFile, NodeConfig, RestorePurpose, Roster};
-use interlock_signer::comet_rpc::CometNode;
+use interlock_signer::chain_reader::ChainReader;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::Path;
@@ -111,14 +112,22 @@ impl SavedState {
         &self.origin.roster
     }
 
-    /// Adds statements about the chains of the keys that `sources` do not cover. `rpcs` has chain IDs, each with the
-    /// URL of a node.
+    /// Compares each key with its chain. Then adds statements about the chains of the keys that `sources` do not cover.
+    /// `rpcs` has chain IDs, each with the URL of a node.
     pub async fn add_statements(
         &self,
         sources: &mut Sources,
         rpcs: &BTreeSet<(&str, &str)>,
     ) -> Result<(), ProcedureError> {
-        let evidence = sources.gather(self.state(), self.origin.view.saved_at_unix_seconds).await?;
+        let mut evidence = sources.gather(self.state(), self.origin.view.saved_at_unix_seconds).await?;
+        if !sources.signers_run {
+            for (vote, from) in
+                votes::unknown(self.state(), &evidence.sources, rpcs, self.origin.notes.text).await
+            {
+                evidence.push(vote.clone(), from.clone());
+                sources.histories.push(vote, from);
+            }
+        }
         let uncovered = uncovered(&Survey::of(self.state(), &evidence)?);
         add_sources(self.state(), &uncovered, sources, rpcs, self.origin.notes.text).await;
         Ok(())
@@ -226,17 +235,14 @@ fn uncovered(survey: &Survey) -> BTreeSet<String> {
 }
 
 async fn usable_rpc(chain_id: &str, url: &str, note: fn(&str)) -> Option<String> {
-    let node = CometNode::at(url).ok()?;
-    let problem = match node.head().await {
-        Ok(head) if head.chain_id == chain_id => {
-            note(&format!("{chain_id}: its height comes from {node}, which the witness uses"));
-            return Some(url.to_owned());
-        }
-        Ok(head) => format!("it is a node of {:?}", head.chain_id),
-        Err(problem) => problem,
-    };
-    note(&format!("{chain_id}: cannot use {node}: {problem}"));
-    None
+    let node = ChainReader::new(url).ok()?;
+    let read = async { node.newest_block().await?.of_chain(chain_id)?.unless_outdated() };
+    if let Err(problem) = read.await {
+        note(&format!("{chain_id}: cannot use {node}: {problem}"));
+        return None;
+    }
+    note(&format!("{chain_id}: its height comes from {node}, which the witness uses"));
+    Some(url.to_owned())
 }
 
 /// The index of the state that knows the most.

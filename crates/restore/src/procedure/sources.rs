@@ -3,12 +3,15 @@
 //! A time is converted to a position of the chain: at each moment, an Ethereum network is in exactly one epoch.
 
 use super::error::ProcedureError;
-use crate::{FloorSource, HEAD_MARGIN_HEIGHTS};
+use crate::{FloorSource, HEAD_MARGIN_HEIGHTS, Proof};
+use futures::future::try_join_all;
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
-use interlock_core::{ChainIdentity, Digest, KeyName, State};
+use interlock_core::{ChainIdentity, Digest, KeyName, SignerId, State};
 use interlock_disk::RealDisk;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network};
-use interlock_signer::{FoundWatermark, comet_rpc, read_watermarks};
+use interlock_signer::chain_reader::ChainReader;
+use interlock_signer::comet_rpc::Head;
+use interlock_signer::{FoundWatermark, KeyMemory, read_watermarks};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -21,7 +24,9 @@ const MARGIN_HEIGHTS: u64 = WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS;
 pub struct Sources {
     /// State directories of stopped signers, or files in them.
     pub watermarks: Vec<PathBuf>,
-    /// Signing histories from a file.
+    /// The signers still run, as in a rehearsal. So their directories are from different moments.
+    pub signers_run: bool,
+    /// Signing histories from a file, and votes on the chains.
     pub histories: Evidence,
     /// URLs of CometBFT nodes.
     pub comet_rpc: Vec<String>,
@@ -57,20 +62,20 @@ impl Sources {
     pub async fn gather(&self, state: &State, saved_at: Option<u64>) -> Result<Evidence, ProcedureError> {
         let mut found = Evidence::default();
         for path in &self.watermarks {
-            add_watermarks(&mut found, path)?;
+            if let Some(signer) = add_watermarks(&mut found, path)?.filter(|_| path.is_dir()) {
+                self.add_memory(&mut found, path, &signer)?;
+            }
         }
         found.sources.extend_from_slice(&self.histories.sources);
         found.from.extend_from_slice(&self.histories.from);
 
-        for url in &self.comet_rpc {
-            let unknown = |problem| ProcedureError::ChainHead { url: url.clone(), problem };
-            let comet_rpc::Head { chain_id, height } = comet_rpc::head(url).await.map_err(unknown)?;
+        for Head { chain_id, height } in try_join_all(self.comet_rpc.iter().map(|url| new_head(url))).await? {
             let from = format!("{chain_id} is at height {height}, with a margin of {MARGIN_HEIGHTS}");
-            found.push(FloorSource::Head { chain_id, height, is_typed: false }, from);
+            found.push(FloorSource::Head { chain_id, height }, from);
         }
         for (chain_id, height) in self.chain_heights.iter().cloned() {
             let from = format!("{chain_id} was stated at height {height}, with a margin of {MARGIN_HEIGHTS}");
-            found.push(FloorSource::Head { chain_id, height, is_typed: true }, from);
+            found.push(FloorSource::Head { chain_id, height }, from);
         }
 
         for (network, epoch) in &self.chain_epochs {
@@ -87,6 +92,28 @@ impl Sources {
         }
         Ok(found)
     }
+
+    fn add_memory(&self, found: &mut Evidence, path: &Path, signer: &SignerId) -> Result<(), ProcedureError> {
+        let wrong = |problem| ProcedureError::Watermarks { path: path.to_owned(), problem };
+        let memory = KeyMemory::read(&RealDisk, path).map_err(|error| wrong(error.to_string()))?;
+        for (key, known) in memory.0 {
+            let from = || format!("the memory of {signer}");
+            if known.is_stopped {
+                found.push(FloorSource::Stopped { key, signer: signer.clone() }, from());
+            }
+            if let Some(approved) = known.approved.filter(|_| !self.signers_run) {
+                found.push(FloorSource::Reached { key, height: approved.height, by: Proof::Memory }, from());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A node that lags would give a height below the newest signature.
+async fn new_head(url: &str) -> Result<Head, ProcedureError> {
+    let read = async { ChainReader::new(url)?.new_block().await };
+    let unknown = |problem| ProcedureError::ChainHead { url: url.to_owned(), problem };
+    Ok(read.await.map_err(unknown)?.head)
 }
 
 fn epoch_source(network: &Network, epoch: u64, is_typed: bool) -> FloorSource {
@@ -122,16 +149,19 @@ fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -
     Ok(())
 }
 
-fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<(), ProcedureError> {
+/// Returns their signer, if they name it.
+fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<Option<SignerId>, ProcedureError> {
+    let mut owner = None;
     let wrong = |problem: String| ProcedureError::Watermarks { path: path.to_owned(), problem };
     for watermark in read_watermarks(&RealDisk, path).map_err(|error| wrong(error.to_string()))? {
         let FoundWatermark { file, key, signer, claim, chain, clusters, .. } = watermark;
         let whose = signer.as_ref().map_or_else(|| file.display().to_string(), ToString::to_string);
         let file = file.canonicalize().map_err(|error| wrong(error.to_string()))?;
+        owner = owner.or_else(|| signer.clone());
         let source = FloorSource::Watermark { key, claim, signer, file, chain, clusters };
         found.push(source, format!("local watermark of {whose}"));
     }
-    Ok(())
+    Ok(owner)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use interlock_command::output::table;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::text::word;
 use interlock_core::{
-    ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
+    ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, Reason, SignerId, State, StateName, Watermark,
 };
 use interlock_messages::ethereum::Network;
 use serde::{Serialize, Serializer};
@@ -26,7 +26,7 @@ pub struct KeyRow {
     /// Its state before the loss.
     #[serde(serialize_with = "name")]
     pub(crate) state: StateName,
-    /// Its state in an export that is newer than the backup or the survivor. The new cluster stops the key again.
+    /// Its state in a newer export, or in the memory of a signer. The new cluster stops the key again.
     #[serde(serialize_with = "name_if_known")]
     pub(crate) later_state: Option<StateName>,
     /// It has an identity lease, so its signers are agents.
@@ -49,7 +49,7 @@ pub struct KeyRow {
     because: Vec<String>,
     /// Sources that do not cover the key, and why.
     not_enough: Vec<String>,
-    /// Those of them that are wrong. The operator may rely on them, even if other sources cover the key.
+    /// Those of them that are wrong, and a freeze that returns. They matter even if the key is covered.
     #[serde(skip)]
     rejected: Vec<String>,
     /// Options that would cover the key. One of them is enough.
@@ -199,13 +199,19 @@ impl KeyRow {
                 Err(doubt) => not_enough.push(format!("{}: {doubt}", source(*index))),
             }
         }
+        rejected.extend(
+            floor.stopped_by.iter().map(|signer| format!("FROZEN: {}", Reason::of_remembered_stop(signer))),
+        );
         Self {
             key_name: before.name.to_string(),
             key_id: floor.key.to_string(),
             protocol: before.chain.protocol().to_string(),
             chain_id: before.chain.name().into_owned(),
             state: state(before),
-            later_state: floor.later_state,
+            later_state: match (floor.later_state, &floor.stopped_by) {
+                (Some(StateName::Retired), _) | (_, None) => floor.later_state,
+                (_, Some(_)) => Some(StateName::Frozen),
+            },
             is_identity: floor.is_identity,
             is_skipped: floor.is_skipped,
             is_testnet: before.chain.testnet_run().is_some(),

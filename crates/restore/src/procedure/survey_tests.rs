@@ -205,7 +205,7 @@ pub(in crate::procedure) fn watermark(key: KeyId, signer: &str, height: u64) -> 
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.to_owned(), height, is_typed: true }
+    FloorSource::Head { chain_id: chain.to_owned(), height }
 }
 
 fn row<'a>(survey: &'a Survey, name: &str) -> &'a KeyRow {
@@ -361,9 +361,6 @@ fn a_wrong_height_is_shown_even_if_another_source_covers_the_key() {
         };
         evidence.push(watermark, signer.to_owned());
     }
-    evidence.push(
-        FloorSource::Head { chain_id: "hub".to_owned(), height: 19, is_typed: true },
-        "typo".to_owned(),
-    );
+    evidence.push(FloorSource::Head { chain_id: "hub".to_owned(), height: 19 }, "typo".to_owned());
     assert!(Survey::of(&state, &evidence).unwrap().render().contains("alpha; beta; REJECTED: typo"));
 }

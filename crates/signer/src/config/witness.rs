@@ -19,8 +19,9 @@ pub struct WitnessConfig {
     pub credentials_file: Option<PathBuf>,
     /// `None`: the guard cluster knows the default of this key.
     pub on_foreign: Option<OnForeign>,
-    /// A key that was added, unfrozen or restored begins after this many blocks without a signature of it.
-    pub wait_blocks: usize,
+    /// A key that was added, unfrozen or restored begins after this many blocks without a signature of it. `None`: it
+    /// waits only if the chain has a vote of it without an approval.
+    pub wait_blocks: Option<usize>,
     /// The setting of the last validator node. A file of `interlock setup` ends with this section, so a line that a
     /// script appends for that node arrives here. Parsing a key moves it.
     pub rpc_address: Option<String>,
@@ -70,6 +71,7 @@ pub(super) fn move_rpc_address(key: &mut KeyConfig) -> Result<(), String> {
 
 pub(super) fn check(key: &KeyConfig) -> Result<(), ConfigError> {
     let Some(WitnessConfig { rpc_addresses, wait_blocks, .. }) = &key.witness else { return Ok(()) };
+    let wait_blocks = wait_blocks.unwrap_or(0);
     let is_blind = rpc_addresses.is_empty() && key.nodes.iter().all(|node| node.rpc_address.is_none());
     let problem = match rpc_addresses.iter().find_map(|address| target_of(address).err()) {
         _ if key.protocol != KeyProtocol::Cometbft => {
@@ -79,10 +81,10 @@ pub(super) fn check(key: &KeyConfig) -> Result<(), ConfigError> {
         None if rpc_addresses.len() > NODES_PER_KEY_MAX => {
             format!("give at most {NODES_PER_KEY_MAX} rpc_addresses")
         }
-        None if *wait_blocks > WAIT_BLOCKS_MAX => {
+        None if wait_blocks > WAIT_BLOCKS_MAX => {
             format!("wait_blocks is {wait_blocks}: use 0 to {WAIT_BLOCKS_MAX}")
         }
-        None if *wait_blocks > 0 && is_blind => {
+        None if wait_blocks > 0 && is_blind => {
             "wait_blocks needs a node to read: give rpc_addresses".to_owned()
         }
         None => return Ok(()),

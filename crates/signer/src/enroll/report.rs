@@ -1,12 +1,13 @@
 //! Each enrollment in a restored guard cluster reports all local watermarks from old clusters (R39).
 //!
 //! The report has the whole state directory, also keys that are no longer configured. So the guard cluster knows
-//! afterwards that this directory has nothing more.
+//! afterwards that this directory has nothing more. Each freeze that this signer remembers is repeated first.
 
 use interlock_client::{GetKeyError, LeaderClient, takes_reports};
 use interlock_core::{ClusterId, KeyId, LocalHistory};
 use interlock_disk::Disk;
 use interlock_gate::watermark::{WatermarkError, read_state_dir};
+use interlock_lease_engine::memory::{KeyMemory, MemoryError};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -20,6 +21,10 @@ pub enum ReportError {
     Guard(#[from] GetKeyError),
     #[error("cannot report to the restored guard cluster: {0}; repair the file, or move it away")]
     Unreadable(#[from] WatermarkError),
+    #[error(
+        "cannot report to the restored guard cluster: {0}; freeze each key that was stopped, and move the file away"
+    )]
+    Memory(#[from] MemoryError),
 }
 
 /// Reports, if the guard cluster takes reports. If `pinned` is given, only this cluster gets them. `enrolling` are the
@@ -45,6 +50,11 @@ pub(crate) async fn report(
             known.get_or_insert_with(|| history.clone()).join(&history);
         }
     }
+
+    let mut stopped = KeyMemory::read(disk, state_dir)?.0;
+    stopped.retain(|key, known| known.is_stopped && known.cluster != cluster && watermarks.contains_key(key));
+    interlock_client::report_stops(leader, cluster, &Vec::from_iter(stopped.into_keys())).await?;
+
     let refusals = interlock_client::report_histories(leader, cluster, &watermarks).await?;
     for refusal in refusals.iter().take(REFUSALS_SHOWN) {
         tracing::warn!(

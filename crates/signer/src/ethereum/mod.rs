@@ -37,6 +37,7 @@ use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::watermark::JournalError;
 use interlock_gate::watermark::validators::{Journal, MarksError, Opened, Owner, write_together};
 use interlock_host::{Listener, Worker, disk_takes_time};
+use interlock_lease_engine::memory::MemoryFile;
 use keys::Keys;
 use load::load_all;
 use page::SharedKeys;
@@ -122,6 +123,7 @@ pub struct EthereumSigner {
     effects: Arc<Effects>,
     address: SocketAddr,
     server: JoinSet<()>,
+    memory: Arc<MemoryFile>,
     process: Process,
 }
 
@@ -200,6 +202,13 @@ impl EthereumSigner {
             network: network.clone(),
         });
         let standing = Standing::new(Arc::clone(&disk), config, &process);
+        let memory = MemoryFile::open(
+            Arc::clone(&disk),
+            &config.state_dir,
+            &process.state_lock,
+            standing.learn_stops(),
+        );
+        process.background.spawn(Arc::clone(&memory).keep_saving());
         let keys = Arc::new(Keys::new(&process, shared_signer, folders, standing, given_up, loaded));
         let schedule =
             fork::follow(&network, ethereum, keys.standing.reporter.clone(), &mut process.background);
@@ -230,7 +239,7 @@ impl EthereumSigner {
             holder = %process.me, %cluster, keys = keys.key_map().len(), network = network.name(), %address,
             "Ethereum signer starts"
         );
-        Ok(Self { keys, effects, address, server, process })
+        Ok(Self { keys, effects, address, server, memory, process })
     }
 
     /// This process as the guard cluster knows it.
@@ -280,6 +289,7 @@ impl EthereumSigner {
     pub async fn shutdown(mut self) {
         self.process.stop_adapters();
         while self.server.join_next().await.is_some() {}
+        self.memory.save_at_end().await;
     }
 }
 

@@ -8,6 +8,7 @@ use interlock_client::{GuardSessions, KeyPresence, LeaderClient, SessionIdentity
 use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_health::{Fault, KeyReport};
+use interlock_lease_engine::memory::KeyMemory;
 use interlock_lease_engine::start::session_settings;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeSet;
@@ -113,6 +114,18 @@ impl Standing {
     /// The log index of the newest description of the key. It changes with the state of the key.
     pub(crate) fn described_at(&self, key: KeyId) -> Option<u64> {
         self.keys.view(key).map(|view| view.log_index)
+    }
+
+    /// Lets a memory learn which keys are stopped.
+    pub(crate) fn learn_stops(&self) -> impl Fn(&mut KeyMemory) -> bool + use<> {
+        let (keys, cluster) = (self.keys.clone(), self.identity.cluster);
+        move |memory| {
+            let mut has_changed = false;
+            for (key, is_stopped) in keys.take_stops() {
+                has_changed |= memory.learn_stop(key, cluster, is_stopped);
+            }
+            has_changed
+        }
     }
 
     /// The guard nodes that have a session with this signer.

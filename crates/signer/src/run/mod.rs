@@ -173,7 +173,7 @@ impl Signer {
             state_lock,
             signature_log: signature_log.clone(),
         };
-        let (started, signers) = start.run(&*disk, to_start, background)?;
+        let (started, signers) = start.run(&disk, to_start, background)?;
         let shown = watch::Sender::new(signers.clone());
         let page = LeasedKeys {
             signers: shown.subscribe(),
@@ -329,6 +329,7 @@ impl Signer {
         self.process.stop_adapters();
         let servers = timeout(DRAIN_TIMEOUT, std::mem::take(&mut self.ports.servers).join_all());
         let ((), _has_answered_all) = tokio::join!(self.stop_keys(|_| true), servers);
+        self.started.memory.save_at_end().await;
     }
 
     async fn stop_keys(&mut self, must_stop: impl Fn(&KeyConfig) -> bool) {

@@ -171,5 +171,16 @@ pub fn comet_address(public_key: &[u8]) -> Option<[u8; 20]> {
     SchemeKey::from_bytes(public_key)?.address()
 }
 
+/// The key to look for on a CometBFT chain. `None`: no such chain has keys of this type.
+pub fn chain_key(name: &str, chain_id: ChainId, public_key: &[u8]) -> Option<interlock_witness::Subject> {
+    let public_key = SchemeKey::from_bytes(public_key)?;
+    Some(interlock_witness::Subject {
+        name: name.to_owned(),
+        chain_id,
+        address: public_key.address()?,
+        verify: Box::new(move |bytes, signature| public_key.verify(bytes, signature)),
+    })
+}
+
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,7 @@
 //! `interlock key add`: adds a key, with its signing history.
 
-use crate::base::error::CliError;
+use super::check_stopped;
+use crate::base::error::{CliError, codes};
 use crate::base::output;
 use crate::commands::key::args::{KeyAddArgs, NewKey, OldClusterFlags, OnOff, PolicyFlags};
 use crate::commands::key::change::{ChangeView, read_after};
@@ -22,7 +23,8 @@ use interlock_history::state_files::{StateFile, claim_of, newest};
 use interlock_history::tezos_files;
 use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, v1};
-use interlock_signer::{Validator, comet_rpc};
+use interlock_signer::Validator;
+use interlock_signer::chain_reader::ChainReader;
 use std::path::Path;
 
 /// A typed height more than this far below the chain can be a mistake, so it needs a confirmation.
@@ -220,8 +222,9 @@ async fn compare_with_chain(args: &NewKey, subject: &Subject, url: &str) -> Resu
         return Err(wrong(format!("a {} key has no CometBFT node", args.protocol.name())));
     };
     let unknown = |problem| CliError::ChainHead { url: url.to_owned(), problem };
-    let node = comet_rpc::CometNode::at(url).map_err(unknown)?;
-    let (head, outdated) = node.newest_block().await.map_err(unknown)?;
+    let node = ChainReader::new(url).map_err(unknown)?;
+    let newest = node.newest_block().await.map_err(unknown)?;
+    let (head, outdated) = (&newest.head, newest.outdated());
     if head.chain_id != subject.chain_id {
         return Err(wrong(format!(
             "the node is of chain {:?}, but the key is for {:?}",
@@ -229,6 +232,15 @@ async fn compare_with_chain(args: &NewKey, subject: &Subject, url: &str) -> Resu
         )));
     }
     let reach = reach(claim);
+    let key = check_stopped::subject(&args.name, &subject.chain_id, &subject.public_key)?;
+    if let Some(height) = node.vote_above(&key, reach, &newest).await.map_err(unknown)? {
+        let message = format!(
+            "{} signed height {height}, but its signing history ends at height {reach}: stop its old signer, and give the history from \
+             after that stop",
+            args.name
+        );
+        return Err(CliError::new(&codes::KEY_STILL_SIGNS, message));
+    }
     if let Some(outdated) = &outdated {
         output::note(&format!(
             "warning: the node stands at height {}, and {outdated}. If the chain is not halted, check that {} signed nothing above \

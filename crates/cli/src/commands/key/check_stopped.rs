@@ -5,24 +5,19 @@
 use crate::base::error::CliError;
 use crate::base::input_file;
 use crate::base::output::{self, OutputFormat};
-use crate::commands::key::lift_quarantine::recent_blocks::{CometAddress, Presence, check_absent};
 use clap::{ArgGroup, Args};
 use interlock_core::PublicKey;
 use interlock_document as document;
-use interlock_signer::comet_rpc::{CometNode, Head};
-use interlock_signer::parse_public_key;
+use interlock_signer::chain_reader::{ChainReader, NotStopped};
+use interlock_signer::comet_rpc::Head;
+use interlock_signer::{ChainKey, chain_key, parse_public_key};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// A vote for the first new block may have been on its way when the validator stopped.
-const IN_FLIGHT_BLOCKS: u64 = 1;
-/// Blocks that must not have a signature of the key.
-const BLOCKS: u64 = 2;
 /// Far above any key file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 pub(crate) const DEFAULT_WAIT_S: u64 = 60;
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("whose").required(true).args(["validator", "public_key"])))]
@@ -81,34 +76,41 @@ impl StoppedView {
 /// Waits for new blocks at the node of `url`. Fails unless they show that the key no longer signs.
 pub(crate) async fn wait_for_stop(url: &str, key: &PublicKey, wait_s: u64) -> Result<StoppedView, CliError> {
     let unclear = |problem: String| CliError::ChainHead { url: url.to_owned(), problem };
-    let no_address = || CliError::PublicKey("no CometBFT validator has such a key".to_owned());
-    let address = CometAddress::of(key.as_bytes()).ok_or_else(no_address)?;
-    let node = CometNode::at(url).map_err(unclear)?;
-    let status = node.status().await.map_err(unclear)?;
-    if status.catching_up {
-        return Err(unclear("it is still catching up".to_owned()));
-    }
-    let Head { chain_id, height: before } = status.head;
-    output::note(&format!("{chain_id} is at height {before}; waiting for new blocks"));
-    let wait = Duration::from_secs(wait_s);
-    if !wait_for_height(&node, before.saturating_add(IN_FLIGHT_BLOCKS + BLOCKS), wait)
-        .await
-        .map_err(unclear)?
-    {
-        let voting_power = node.voting_power(Some(before), address.0).await.map_err(unclear)?;
-        return Err(unclear(no_blocks_text(wait_s, voting_power)));
-    }
-    let absent = check_absent(&node, &chain_id, address, BLOCKS).await;
-    let heights = absent.map_err(|presence| match presence {
-        Presence::Signed { height } => {
-            CliError::StillSigns { name: "the validator".to_owned(), height, address: address.to_string() }
+    let node = ChainReader::new(url).map_err(unclear)?.waiting(Duration::from_secs(wait_s));
+    let before = node.newest_block().await.map_err(unclear)?;
+    let Head { chain_id, height } = before.head.clone();
+    let subject = subject("the validator", &chain_id, key.as_bytes())?;
+    output::note(&format!("{chain_id} is at height {height}; waiting for new blocks"));
+
+    let heights = match node.check_stopped(&subject, &before).await {
+        Ok(heights) => heights,
+        Err(NotStopped::NoNewBlocks) => {
+            let voting_power = node.voting_power(height, subject.address).await.map_err(unclear)?;
+            return Err(unclear(no_blocks_text(wait_s, voting_power)));
         }
-        Presence::NoValidator { height } => CliError::NoValidator { name: address.to_string(), height },
-        Presence::OtherChain { chain_id } => unclear(format!("it belongs to chain {chain_id} now")),
-        Presence::Unclear { problem } => unclear(problem),
-    })?;
-    let (first_height, last_height) = (*heights.start(), *heights.end());
-    Ok(StoppedView { stopped: true, address: address.to_string(), chain_id, first_height, last_height })
+        Err(cause) => return Err(not_stopped(&subject, url, cause)),
+    };
+    let (address, (first_height, last_height)) = (hex::encode_upper(subject.address), heights.into_inner());
+    Ok(StoppedView { stopped: true, address, chain_id, first_height, last_height })
+}
+
+/// The key to look for on a chain.
+pub(super) fn subject(name: &str, chain_id: &str, public_key: &[u8]) -> Result<ChainKey, CliError> {
+    let chain_id = chain_id.parse().map_err(CliError::answer)?;
+    chain_key(name, chain_id, public_key)
+        .ok_or_else(|| CliError::PublicKey("no CometBFT validator has such a key".to_owned()))
+}
+
+pub(super) fn not_stopped(key: &ChainKey, url: &str, cause: NotStopped) -> CliError {
+    let (name, url) = (key.name.clone(), url.to_owned());
+    match cause {
+        NotStopped::Signed { height } => {
+            CliError::StillSigns { name, height, address: hex::encode_upper(key.address) }
+        }
+        NotStopped::NoValidator { height } => CliError::NoValidator { name, height },
+        NotStopped::NoNewBlocks => CliError::ChainHead { url, problem: "it shows no new blocks".to_owned() },
+        NotStopped::Unclear(problem) => CliError::ChainHead { url, problem },
+    }
 }
 
 /// The public key in a file of a validator.
@@ -121,18 +123,6 @@ fn key_in(path: &Path) -> Result<PublicKey, CliError> {
     let key = key.or_else(|| json.get("public_key")?.as_str().map(str::to_owned));
     let key = key.ok_or_else(|| wrong("it has no public key: give priv_validator_key.json".to_owned()))?;
     parse_public_key(&key).map_err(|error| wrong(error.to_string()))
-}
-
-/// Waits until the chain has reached a height. False: it took too long.
-async fn wait_for_height(node: &CometNode, height: u64, wait: Duration) -> Result<bool, String> {
-    let until = Instant::now() + wait;
-    while node.status().await?.head.height < height {
-        if Instant::now() >= until {
-            return Ok(false);
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
-    Ok(true)
 }
 
 /// The text for a chain without new blocks. That is no proof: this node may be disconnected from its chain. Only an

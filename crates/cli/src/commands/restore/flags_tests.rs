@@ -74,7 +74,7 @@ fn each_flag_alone_is_a_source() {
 #[tokio::test]
 async fn every_stated_height_counts_and_the_clock_only_on_request() {
     assert_eq!(gathered("").await.unwrap(), []);
-    let head = |chain: &str, height| FloorSource::Head { chain_id: chain.to_owned(), height, is_typed: true };
+    let head = |chain: &str, height| FloorSource::Head { chain_id: chain.to_owned(), height };
     let heights = gathered("--chain-height a=7 --chain-height b=9 --chain-height a=8").await.unwrap();
     assert_eq!(heights, [head("a", 7), head("b", 9), head("a", 8)]);
     assert!(gathered("--chain-height a=7 --chain-height b").await.unwrap_err().contains("CHAIN=NUMBER"));

@@ -16,7 +16,7 @@ use clap::Args;
 use interlock_node::RestorePurpose;
 use interlock_restore::next_steps::{self, Step, next_steps};
 use interlock_restore::{KeyRow, UnknownKey};
-use interlock_restore::{Notes, Origin, OriginView};
+use interlock_restore::{Notes, Origin, OriginView, Sources};
 use interlock_restore::{confirmation, old_cluster, render, required_changes};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -71,7 +71,8 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         Origin::backup(backup_file::open(&args.from)?, NOTES)
     };
     let running = origin.running_nodes(&config).await;
-    let (evidence, survey) = origin.survey(&config, &args.floors.read()?).await?;
+    let sources = Sources { signers_run: args.rehearse, ..args.floors.read()? };
+    let (evidence, survey) = origin.survey(&config, &sources).await?;
     let before = &origin.view;
     let configuration = required_changes(&config);
     let view = |cluster_id, next_steps| RestoreView {

@@ -243,7 +243,13 @@ impl<'a> Move<'a> {
             && !self.has_holder()
         {
             let stopped = wait_for_stop(url, &self.public_key, DEFAULT_WAIT_S).await;
-            output::data(&stopped.map_err(|error| TaskError::NoProof(error.to_string()))?.render())?;
+            let no_proof = |error| match &self.options.service {
+                Some(unit) => TaskError::NoProof(format!(
+                    "{unit} is stopped and disabled, so the validator is down: {error}"
+                )),
+                None => TaskError::NoProof(format!("{error}")),
+            };
+            output::data(&stopped.map_err(no_proof)?.render())?;
         }
         Ok(reading)
     }

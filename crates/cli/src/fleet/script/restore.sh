@@ -36,11 +36,13 @@ each() {
     [ ! -e "$run/failed" ]
 }
 
-# look HOST NAME: gets the settings, and the services that run.
+# look HOST NAME: gets the settings, the certificates of signers, and the services that run. Their files can have keys too.
 look() {
     seconds=30
     on "$1" "test -e $etc || exit 0; cd $etc || exit"'
         for unit in node signer agent; do ! systemctl is-active --quiet interlock-$unit || printf "%s\0\0" $unit; done
+        for f in signer-*.pem; do
+            [ ! -f "$f" ] || { printf "%s\0" "$f" && sed -n "/BEGIN CERTIFICATE/,/END CERTIFICATE/p" "$f" | base64 -w0 && printf "\0"; } || exit; done
         for f in ca.pem node.toml signer.toml agent.toml */*.toml; do
             [ ! -f "$f" ] || { printf "%s\0" "$f" && base64 -w0 <"$f" && printf "\0"; } || exit; done' >"$run/$2@$1.part"
     mv "$run/$2@$1.part" "$run/$2@$1"

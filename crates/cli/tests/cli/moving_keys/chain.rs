@@ -1,6 +1,7 @@
 //! Commands that ask a node of the chain. An answer that proves nothing never counts as a proof.
 
 use super::{done, restore};
+use crate::commits::{FOR_BLOCK, OTHER, commit, our_vote};
 use crate::guard::{Guard, write_node};
 use crate::key_verbs::{answered_no, declined};
 use crate::support::{Ended, Scratch};
@@ -12,8 +13,6 @@ use sha2::{Digest as _, Sha256};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::time::Duration;
-
-const OTHER: &str = "0101010101010101010101010101010101010101";
 
 /// A simulated node of the chain.
 ///
@@ -60,7 +59,7 @@ impl Chain {
             return json!({"node_info": {"network": CHAIN}, "sync_info": {
                 "latest_block_height": height.to_string(),
                 "latest_block_time": self.block_time,
-                "catching_up": std::mem::take(&mut self.catching_up),
+                "catching_up": self.catching_up,
             }});
         }
         let height = number("height=");
@@ -73,12 +72,8 @@ impl Chain {
             let total = (self.validators.len() + self.unlisted).to_string();
             return json!({"block_height": height, "validators": Vec::from_iter(page), "total": total});
         }
-        let signature =
-            json!({"block_id_flag": 2, "validator_address": address(height == self.signed.to_string())});
-        json!({"signed_header": {
-            "header": {"chain_id": CHAIN, "height": height, "validators_hash": "A0"},
-            "commit": {"height": height, "signatures": [signature]},
-        }})
+        let height = height.parse().unwrap();
+        commit(CHAIN, height, "A0", (height == self.signed).then(|| our_vote(height, FOR_BLOCK)))
     }
 
     /// Answers while `ask` runs. It gets the option that names this node.
@@ -180,6 +175,8 @@ fn a_height_that_does_not_fit_the_chain_needs_a_confirmation() {
     for behind in ["--at-height 3999", "--never-signed", "--state behind.json"] {
         chain().serve(|node| declined(&guard, &add(1, behind, node)));
     }
+    let signs_on = Chain { signed: 4_990, ..chain() };
+    signs_on.serve(|node| guard.refused(&add(1, "--state behind.json --yes", node), 1, "IL-0085"));
     let late = Chain { catching_up: true, ..chain() };
     late.serve(|node| guard.refused(&add(1, "--at-height 5000", node), 3, "IL-0083"));
     assert_eq!(guard.json("key list"), json!([]), "nothing was added");

@@ -9,6 +9,7 @@ mod fleet;
 mod guard_nodes;
 mod keys;
 mod signers;
+mod starts;
 mod witness;
 
 use crate::judge::BLOCK;

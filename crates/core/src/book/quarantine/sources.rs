@@ -4,7 +4,7 @@ use super::facts::{Facts, KeyFacts, Report, Scope, SignerFacts, Statement};
 use crate::book::Book;
 use crate::book::restored::ANCESTORS_MAX;
 use crate::ids::{ClusterId, KeyId};
-use crate::key::{ChainIdentity, StateName};
+use crate::key::{ChainIdentity, StateName, Unused};
 use crate::local_history::{LocalHistory, OpenHistory};
 use crate::text::{Reason, SignerId};
 use alloc::collections::BTreeMap;
@@ -18,6 +18,8 @@ pub struct Sources {
     pub statements: Vec<(KeyId, Statement)>,
     /// For keys that are added later, and for the comparison with reports.
     pub chains: Vec<(ChainIdentity, Statement)>,
+    /// Duties that were approved after the state was saved. They can show that the local watermarks are outdated.
+    pub approved: BTreeMap<KeyId, u64>,
 }
 
 impl Book {
@@ -37,6 +39,9 @@ impl Book {
             known.start_duty = record.duty();
             known.note_signers(record);
         }
+        for (key, record) in &mut restored.keys {
+            record.unused = self.still_unused(*key, &sources);
+        }
         for (key, statement) in sources.statements {
             self.old_key(&mut facts, key).statements.push(statement);
         }
@@ -45,13 +50,32 @@ impl Book {
         }
 
         for (key, watermarks) in &sources.watermarks {
-            note_watermarks(self.old_key(&mut facts, *key), watermarks);
+            let known = self.old_key(&mut facts, *key);
+            if let Some(duty) = sources.approved.get(key) {
+                known.open.approved_duty = known.open.approved_duty.max(*duty);
+            }
+            note_watermarks(known, watermarks);
             for (_, history) in watermarks {
                 facts.note_siblings(history, cluster);
             }
         }
         restored.facts = Some(facts);
         restored
+    }
+
+    /// The backup can have a mistyped floor that an operator has corrected since. So the key stays removable, if all
+    /// its signers show that it never signed above that floor. The facts keep each lower signature for its next record.
+    fn still_unused(&self, key: KeyId, sources: &Sources) -> Option<Unused> {
+        let record = self.key(key).filter(|record| record.policy.lease_ttl_ms.is_none())?;
+        let (watermarks, open) = (sources.watermarks.get(&key)?, self.open_history(key));
+        let is_given = |signer| {
+            let mut own = watermarks.iter().filter(|(owner, _)| owner.as_ref() == Some(signer));
+            own.any(|(_, history)| open.is_reached_by(&history.clusters))
+        };
+
+        let are_complete = record.signers.iter().all(is_given) && !sources.approved.contains_key(&key);
+        let are_below = watermarks.iter().all(|(_, history)| record.watermark.excludes(&history.claim));
+        record.unused.filter(|_| are_complete && are_below)
     }
 
     /// What the local watermarks of a key must reach, if this state is restored. Ask a book with the newest rules.

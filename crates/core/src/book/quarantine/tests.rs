@@ -273,3 +273,55 @@ impl World {
 fn prevote(height: u64) -> cometbft::Position {
     cometbft::Position { height, round: 0, step: cometbft::Step::Prevote }
 }
+
+/// Bug: a restore brought back a mistyped floor that an operator had corrected, and the key could not be removed.
+#[test]
+fn a_key_stays_unused_only_if_all_its_signers_show_that_it_never_signed_above_its_floor() {
+    for protocol in [Protocol::Ethereum, Protocol::Generic] {
+        let mut world = World::new(protocol);
+        world.key = 2;
+        world.add(None, 500).unwrap();
+        let is_unused = |sources| {
+            let mut world = world.clone();
+            world.restore(sources);
+            world.record().unused.is_some()
+        };
+
+        let both = |duty, clusters| world.directories(&["alpha", "beta"], duty, clusters);
+        assert!(is_unused(both(100, &[OLD])), "{protocol}");
+        for wrong in [
+            Sources::default(),
+            world.directories(&["alpha", "gamma"], 100, &[OLD]),
+            both(501, &[OLD]),
+            both(100, &[ClusterId([9; 16])]),
+            Sources { approved: [(world.id(), 600)].into(), ..both(100, &[OLD]) },
+        ] {
+            assert!(!is_unused(wrong.clone()), "{wrong:?}");
+        }
+    }
+}
+
+#[test]
+fn a_freeze_outlasts_a_quarantine_and_a_quarantine_alone_is_no_stop() {
+    let mut world = World::stated(Protocol::Cometbft, 200);
+    assert!(!world.record().state.stays_stopped());
+    world.change(|expected_version, reason| Action::Freeze { expected_version, reason, note: None });
+    assert!(world.record().state.stays_stopped());
+}
+
+#[test]
+fn local_watermarks_below_a_later_approval_end_no_quarantine() {
+    for (approved, is_lifted) in [(121, true), (122, false)] {
+        let mut world = World::new(Protocol::Cometbft);
+        let directories = world.directories(&["alpha", "beta"], 120, &[OLD]);
+        world.restore(Sources { approved: [(world.id(), approved)].into(), ..directories });
+        let lift = Action::LiftQuarantine {
+            expected_version: world.record().version,
+            attestation: reason(),
+            never_in_old_cluster: false,
+            lost_signers: Vec::new(),
+        };
+        let _stored_or_refused = world.act(lift);
+        assert_eq!(world.is_active(), is_lifted, "{approved}");
+    }
+}

@@ -136,7 +136,8 @@ impl<'a> KeyLook<'a> {
                         chain = validator_facts(applied.state.trail(), key, chain);
                     }
                     if let Some(chain) = &mut chain {
-                        chain.height_by_time = applied.state.height_by_time(key, self.now_ms);
+                        let seen_block_ms = witnessed.and_then(|witnessed| witnessed.block_ms());
+                        chain.height_by_time = applied.state.height_by_time(key, self.now_ms, seen_block_ms);
                         chain.own_key_file =
                             witnessed.and_then(|_| self.monitor.sessions.key_files.finding(key, now));
                     }

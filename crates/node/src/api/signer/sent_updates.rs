@@ -16,6 +16,8 @@ pub(super) struct KeySummary {
     pub(super) holder: Option<Holder>,
     epoch: Epoch,
     active: bool,
+    stays_stopped: bool,
+    version: u64,
     shared: bool,
     approved: Option<LastApproved>,
     window_heights: u64,
@@ -40,6 +42,8 @@ impl KeySummary {
             holder: record.holder.clone(),
             epoch: record.epoch,
             active: is_active(record),
+            stays_stopped: record.state.stays_stopped(),
+            version: record.version,
             shared: record.policy.shared,
             approved: approved(record),
             window_heights: record.policy.window_heights,
@@ -60,6 +64,7 @@ impl KeySummary {
         self.holder == record.holder
             && self.epoch == record.epoch
             && self.active == is_active(record)
+            && self.stays_stopped == record.state.stays_stopped()
             && self.shared == record.policy.shared
             && self.approved == approved(record)
             && self.window_heights == record.policy.window_heights
@@ -71,6 +76,8 @@ impl KeySummary {
             key_id: key.0.to_vec(),
             lease: Some(lease_to_wire(self.holder.as_ref(), self.epoch)),
             active: self.active,
+            stays_stopped: self.stays_stopped,
+            version: Some(self.version),
             shared: self.shared,
             approved: self.approved.map(|last| position_to_wire(last.position)),
             approved_payload: content.map(|content| content.payload.0.to_vec()),

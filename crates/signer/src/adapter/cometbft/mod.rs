@@ -8,7 +8,7 @@ mod witness;
 
 pub use interlock_witness::rpc;
 
-use crate::config::{KeyConfig, NodeConfig, Undecided};
+use crate::config::{KeyConfig, NodeConfig};
 use crate::health::Connected;
 use crate::http_server::stopped;
 use crate::sign::{LeasedSigner, Refused};
@@ -217,15 +217,12 @@ impl CometAdapter {
         sent
     }
 
-    /// Returns the answer to a request. With [`Undecided::AskAgain`], an undecided request is held and tried again,
+    /// Returns the answer to a request. With `undecided = "ask_again"`, an undecided request is held and tried again,
     /// until its node gives up. So is a request for a frozen key, because a node never repeats a refused vote, and its
     /// chain could stand still after the key is unfrozen. A CometBFT node gives up after 5 s, connects again and
     /// repeats the request, 50 times in all. If this signer closed connections early, it would use up these attempts
     /// sooner.
     async fn answer_when_decided(&self, request: Message) -> Option<Outcome> {
-        if self.signer.undecided == Undecided::Refuse {
-            return answer(self, request).await;
-        }
         let began = Instant::now();
         let mut is_held = false;
         loop {

@@ -87,9 +87,8 @@ async fn sign(
         // The failure detector does not learn of these requests, because a standby would wait just as long.
         match witness.start(asked.height).await {
             Start::Now => {}
-            Start::Undecided(text) if signer.undecided == Undecided::AskAgain => {
-                return Outcome { reply: Err(Refused::NoLease { text, may_change: true }), report: None };
-            }
+            Start::AfterCopy(text) => return still_open(text),
+            Start::Undecided(text) if signer.undecided == Undecided::AskAgain => return still_open(text),
             Start::Later(text) | Start::Undecided(text) => {
                 tracing::info!(key = %signer.name, %node, %asked, "sign request refused: {text}");
                 return error_reply(kind, &text).into();
@@ -122,6 +121,10 @@ async fn sign(
         Ok(reply) => Ok(reply),
     };
     Outcome { reply, report: Some(report) }
+}
+
+fn still_open(text: String) -> Outcome {
+    Outcome { reply: Err(Refused::NoLease { text, may_change: true }), report: None }
 }
 
 fn malformed(signer: &LeasedSigner, kind: RequestKind, error: &RequestError, node: &NodeName) -> Message {

@@ -1,6 +1,6 @@
 //! Connects the witness of a key ([`interlock_witness`]) to the guard cluster, the health of the key, and its requests.
 //!
-//! A request waits for the witness only while a key with `wait_blocks` is starting. A hold refuses it at once.
+//! A request waits for the witness only while its key is starting. A hold refuses it at once.
 
 use crate::config::{KeyConfig, LiveVotes, NodeConfig, OnForeign, WitnessConfig};
 use crate::health::ChainHealth;
@@ -125,17 +125,27 @@ impl Witness {
         if let Some(reason) = self.notes.borrow().hold_reason(Instant::now()) {
             return Start::Undecided(reason);
         }
-        if self.config.as_ref().is_none_or(|config| config.wait_blocks == 0) {
+        if self.notes.borrow().has_started() {
             return Start::Now;
         }
+
+        self.note_approved();
+        self.note_quietly(|notes| notes.add_request(height, Instant::now()));
         let mut notes = self.notes.subscribe();
         let decided = notes.wait_for(|notes| !matches!(notes.start(), Start::Undecided(_)));
-        drop(timeout(LOOK_TIMEOUT, decided).await);
+        if timeout(LOOK_TIMEOUT, decided).await.is_err() {
+            self.note_quietly(Notes::give_up_look);
+        }
         let start = self.notes.borrow().start();
         if start == Start::Now {
             self.notes.send_modify(Notes::begin);
         }
         start
+    }
+
+    fn note_approved(&self) {
+        let approved = self.signer.view.borrow().as_ref().and_then(|view| view.approved);
+        self.note_quietly(|notes| notes.add_approved(approved.map_or(0, |position| position.height)));
     }
 
     /// A node with a remote signer listens for it all the time, also while it starts or has another one.
@@ -227,6 +237,7 @@ impl Witness {
 
     fn report(&self, record: bool) -> v1::ChainReport {
         let mut report = v1::ChainReport::default();
+        self.note_approved();
         self.note_quietly(|notes| report = notes.report(record));
         report.key_id = self.signer.key.id().0.to_vec();
         let on_foreign = self.config.as_ref().and_then(|config| config.on_foreign);

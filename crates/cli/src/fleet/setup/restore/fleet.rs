@@ -11,8 +11,8 @@ use crate::fleet::script::{on_machine, printed};
 use crate::fleet::setup::args::SetupArgs;
 use crate::fleet::setup::like::{Files, sections, text};
 use interlock_disk::RealDisk;
-use interlock_signer::{FoundWatermark, WatermarkError, read_watermarks};
-use interlock_tls::certificates_in;
+use interlock_signer::{FoundWatermark, KeyMemory, WatermarkError, read_watermarks};
+use interlock_tls::{certificates_in, facts_of, revoked_in};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use toml::Table;
@@ -46,6 +46,8 @@ pub(super) enum Gap {
     Unreachable,
     #[display("the host has no readable settings of it")]
     NotInstalled,
+    #[display("its certificate on this host is revoked, so it may run on another one")]
+    Replaced,
     #[display("the host has not confirmed the stop")]
     NotStopped,
     #[display("its state directory could not be copied")]
@@ -66,6 +68,8 @@ pub(super) struct Service {
     pub(super) keys: Vec<Table>,
     /// It ran when the script began.
     pub(super) was_active: bool,
+    /// The certificate of this signer or agent is revoked. So another host may have taken its name.
+    pub(super) is_revoked: bool,
     pub(super) stop: Stop,
     /// Where the script puts the copy of its directory.
     pub(super) copy: PathBuf,
@@ -125,6 +129,8 @@ impl Fleet {
     /// Reads the results of the jobs that are done. `ca` is the text of our `ca.pem`.
     pub(super) fn read(&mut self, run: &Path, ca: &str) {
         let ours = certificates_in(ca.as_bytes()).unwrap_or_default();
+        let (revoked, _) = revoked_in(ca.as_bytes()).unwrap_or_default();
+        let revoked: BTreeSet<String> = revoked.into_iter().map(|entry| entry.serial).collect();
         for host in &self.hosts {
             let Ok(output) = std::fs::read(run.join(format!("{SETTINGS}@{host}"))) else { continue };
             let files = match printed::files(&String::from_utf8_lossy(&output)) {
@@ -145,7 +151,7 @@ impl Fleet {
 
             self.reached.insert(host.clone());
             for unit in [Unit::Node, Unit::Signer, Unit::Agent] {
-                self.services.extend(read_service(run, host, unit, &files));
+                self.services.extend(read_service(run, host, unit, &files, &revoked));
             }
         }
     }
@@ -156,9 +162,9 @@ impl Fleet {
 
     /// The services without those whose owner has moved to another host. Their state says nothing about that owner.
     pub(super) fn current(&self) -> impl Iterator<Item = &Service> {
-        self.services
-            .iter()
-            .filter(|service| self.listed.get(&service.owner).is_none_or(|host| *host == service.host))
+        let is_listed =
+            |service: &&Service| self.listed.get(&service.owner).is_none_or(|host| *host == service.host);
+        self.services.iter().filter(|service| !service.is_revoked).filter(is_listed)
     }
 
     /// The operator's machine may be the only one that does not reach a healthy cluster of `size` guard nodes.
@@ -187,6 +193,7 @@ impl Fleet {
         for owner in owners.into_iter().filter(|owner| is_service(owner)) {
             let gap = match self.listed.get(&owner) {
                 _ if self.current().any(|service| service.owner == owner) => continue,
+                _ if self.services.iter().any(|it| it.owner == owner && it.is_revoked) => Gap::Replaced,
                 None => Gap::NoHost,
                 Some(host) if self.reached.contains(host) => Gap::NotInstalled,
                 Some(_) => Gap::Unreachable,
@@ -239,7 +246,13 @@ impl Fleet {
     }
 }
 
-fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<String, String>) -> Option<Service> {
+fn read_service(
+    run: &Path,
+    host: &str,
+    unit: Unit,
+    files: &BTreeMap<String, String>,
+    revoked: &BTreeSet<String>,
+) -> Option<Service> {
     let config: TomlFile = files.get(format!("{unit}.toml").as_str())?.parse().ok()?;
     let owner = Path::new(text(&config, "tls.cert")).file_stem()?.to_str()?.escape_debug().to_string();
 
@@ -261,13 +274,31 @@ fn read_service(run: &Path, host: &str, unit: Unit, files: &BTreeMap<String, Str
     };
     let watermarks = if unit == Unit::Signer { read_copy(&copy) } else { Ok(Vec::new()) };
     let was_active = files.contains_key(unit.to_string().as_str());
-    Some(Service { unit, host: host.to_owned(), owner, config, keys, was_active, stop, copy, watermarks })
+    let serial = files.get(&format!("{owner}.pem")).and_then(|pem| serial_in(pem));
+    let is_revoked = serial.is_some_and(|serial| revoked.contains(&serial));
+    Some(Service {
+        unit,
+        host: host.to_owned(),
+        owner,
+        config,
+        keys,
+        was_active,
+        is_revoked,
+        stop,
+        copy,
+        watermarks,
+    })
+}
+
+fn serial_in(pem: &str) -> Option<String> {
+    Some(facts_of(certificates_in(pem.as_bytes()).ok()?.first()?).ok()?.serial)
 }
 
 fn read_copy(copy: &Path) -> Result<Vec<FoundWatermark>, Gap> {
     if !copy.exists() {
         return Err(Gap::NotCopied);
     }
+    KeyMemory::read(&RealDisk, copy).map_err(|error| Gap::Damaged(error.to_string()))?;
     read_watermarks(&RealDisk, copy).map_err(|error| match error {
         WatermarkError::None { .. } => Gap::NoState,
         error => Gap::Damaged(error.to_string()),

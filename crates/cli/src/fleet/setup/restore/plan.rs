@@ -42,6 +42,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
 
     let mut sources = args.floors.read()?;
     sources.watermarks.extend(fleet.state_directories(!args.rehearse));
+    sources.signers_run = args.rehearse;
     saved.add_statements(&mut sources, &fleet.rpcs()).await?;
     let (survey, waiting) = saved.survey(&config, &sources).await?;
     output::data(&format!("\n{survey}"))?;
@@ -299,7 +300,8 @@ fn actions<'a>(
     let action = |service: &'a Service| {
         let new = cluster.signers.iter().find(|signer| signer.owner == service.owner);
         let host = new.map(|signer| &signer.host).or(fleet.listed.get(&service.owner));
-        let is_wanted = valid.contains(&service.owner) && host.is_none_or(|host| *host == service.host);
+        let is_here = !service.is_revoked && host.is_none_or(|host| *host == service.host);
+        let is_wanted = is_here && valid.contains(&service.owner);
         (service, services::action(service, cluster, keys, is_wanted))
     };
     fleet.services.iter().map(action).collect()

@@ -101,6 +101,29 @@ fn only_a_confirmed_stop_on_the_present_host_counts() {
     assert_eq!((fleet.gaps([], true).unwrap().len(), fleet.state_directories(true).count()), (1, 0));
 }
 
+/// Bug: `machines` had the old line of a replaced host, and its state directory counted as the report of the signer.
+#[test]
+fn a_host_with_a_revoked_certificate_is_not_the_present_one() {
+    let authority = interlock_tls::test_ca::Authority::new();
+    let certificate = authority.sign(&["beta.signer.interlock"], |_| {}).certificate.pem();
+    let run = tempfile::tempdir().unwrap();
+    let printed =
+        print("signer.toml", "tls.cert = 'signer-beta.pem'") + &print("signer-beta.pem", &certificate);
+    std::fs::write(run.path().join("settings@d"), printed).unwrap();
+
+    for (revoked, gap, lost) in
+        [(None, None, vec!["alpha"]), (Some(certificate), Some(Gap::Replaced), vec!["alpha", "beta"])]
+    {
+        let mut fleet = Fleet::new([("signer-beta".into(), "d".into())].into(), &setup(""));
+        fleet.read(run.path(), &authority.revocation_list(1, revoked.into_iter()));
+        fleet.services[0].watermarks = Ok(vec![watermark(OLD)]);
+
+        assert_eq!(fleet.gaps(["signer-beta".to_owned()], false).unwrap().remove("signer-beta"), gap);
+        assert_eq!(fleet.state_directories(false).count(), usize::from(gap.is_none()));
+        assert_eq!(lift::lost_signers(&fleet, &key()), lost);
+    }
+}
+
 #[test]
 fn no_attestation_covers_what_is_seen_running() {
     let runs = fleet(&[("a", "signer-alpha", "runs\n")]).gaps([], true);

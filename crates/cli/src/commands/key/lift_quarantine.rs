@@ -3,19 +3,18 @@
 //!
 //! Nothing is sent unless all heights were checked. The command has the record version from before the check.
 
-pub(super) mod recent_blocks;
-
 use crate::base::error::CliError;
 use crate::base::output;
 use crate::commands::key::all::{AllView, names};
 use crate::commands::key::args::KeyLiftArgs;
 use crate::commands::key::change::{ChangeView, note_halted_chain, read_after};
+use crate::commands::key::check_stopped::{not_stopped, subject};
 use crate::operator::{argument, connect, read_key, wrong_argument, wrong_option};
 use interlock_client::{KeyState, OperatorClient};
 use interlock_core::{ClusterId, Reason, SignerId};
 use interlock_proto::v1;
-use interlock_signer::comet_rpc::CometNode;
-use recent_blocks::{CometAddress, Presence, check_absent};
+use interlock_signer::chain_reader::ChainReader;
+use interlock_signer::comet_rpc::Head;
 use serde::Serialize;
 use std::ops::RangeInclusive;
 
@@ -148,7 +147,7 @@ const NEVER_IN_OLD_CLUSTER: &str = "it never was in the old cluster";
 
 /// Checks that the audit trail accepts the texts, before any request is sent. Returns the node to ask, and its address
 /// as the operator gave it.
-fn check(args: &KeyLiftArgs) -> Result<Option<(&str, CometNode)>, CliError> {
+fn check(args: &KeyLiftArgs) -> Result<Option<(&str, ChainReader)>, CliError> {
     if let Some(text) = &args.attestation {
         argument("--attestation", text, Reason::parse(text))?;
     }
@@ -156,14 +155,14 @@ fn check(args: &KeyLiftArgs) -> Result<Option<(&str, CometNode)>, CliError> {
         argument("--lost-signer", signer, SignerId::parse(signer))?;
     }
     let Some(url) = args.comet_rpc.as_deref() else { return Ok(None) };
-    let node = CometNode::at(url);
+    let node = ChainReader::new(url);
     let node = node.map_err(|problem| CliError::ChainHead { url: url.to_owned(), problem })?;
     let longest = evidence(&node, args.blocks, &(u64::MAX..=u64::MAX));
     argument("--comet-rpc", url, Reason::parse(&longest))?;
     Ok(Some((url, node)))
 }
 
-fn evidence(node: &CometNode, blocks: u64, heights: &RangeInclusive<u64>) -> String {
+fn evidence(node: &ChainReader, blocks: u64, heights: &RangeInclusive<u64>) -> String {
     let (first, last) = (heights.start(), heights.end());
     format!("no signature in {blocks} blocks, heights {first} to {last}, checked with {node}")
 }
@@ -172,7 +171,7 @@ fn evidence(node: &CometNode, blocks: u64, heights: &RangeInclusive<u64>) -> Str
 async fn absence(
     key: &v1::Key,
     url: &str,
-    node: &CometNode,
+    node: &ChainReader,
     blocks: u64,
 ) -> Result<RangeInclusive<u64>, CliError> {
     if key.protocol != "cometbft" {
@@ -182,21 +181,19 @@ async fn absence(
     if !matches!(KeyState::from(key), KeyState::Quarantined { .. }) {
         return Err(wrong_argument("NAME", &key.name, format!("it is {}, not quarantined", key.state)));
     }
-    let address = CometAddress::of(&key.public_key).ok_or_else(|| {
-        CliError::answer(format!(
-            "a public key of {} bytes has no address on its chain",
-            key.public_key.len()
-        ))
-    })?;
-    check_absent(node, &key.chain_id, address, blocks).await.map_err(|presence| match presence {
-        Presence::Signed { height } => {
-            CliError::StillSigns { name: key.name.clone(), height, address: address.to_string() }
-        }
-        Presence::NoValidator { height } => CliError::NoValidator { name: key.name.clone(), height },
-        Presence::OtherChain { chain_id } => {
-            let problem = format!("the node is of chain {chain_id:?}, but the key is for {:?}", key.chain_id);
-            wrong_argument("--comet-rpc", url, problem)
-        }
-        Presence::Unclear { problem } => CliError::ChainHead { url: url.to_owned(), problem },
-    })
+    let subject = subject(&key.name, &key.chain_id, &key.public_key)?;
+    let unclear = |problem| CliError::ChainHead { url: url.to_owned(), problem };
+
+    let Head { chain_id, height } = node.new_block().await.map_err(unclear)?.head;
+    if chain_id != key.chain_id {
+        let problem = format!("the node is of chain {chain_id:?}, but the key is for {:?}", key.chain_id);
+        return Err(wrong_argument("--comet-rpc", url, problem));
+    }
+    let before = height.checked_sub(blocks);
+    let before =
+        before.ok_or_else(|| unclear(format!("the chain has only {height} blocks, not {blocks}")))?;
+    node.check_absent(&subject, before + 1..=height)
+        .await
+        .map_err(|cause| not_stopped(&subject, url, cause))?;
+    Ok(before + 1..=height)
 }
