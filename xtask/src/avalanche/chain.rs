@@ -61,8 +61,10 @@ impl Chain {
     pub(super) fn create(home: &Path) -> Outcome<Self> {
         let programs = workspace_root().join("target/chains");
         let (node, helper) = (programs.join("avalanchego"), programs.join("avalanche-helper"));
-        go::build_package("avalanche", "github.com/ava-labs/avalanchego/main", &node)?;
-        go::build("avalanche", &helper)?;
+        // With the JSON decoder of Go 1.27, AvalancheGo cannot read its own checkpoints, and panics at the start.
+        let old_json = [("GOEXPERIMENT", "nojsonv2")];
+        go::build_package("avalanche", "github.com/ava-labs/avalanchego/main", &node, &old_json)?;
+        go::build_package("avalanche", ".", &helper, &old_json)?;
 
         // The helper would close it to the user of the nodes.
         fs::create_dir_all(home)?;
