@@ -231,3 +231,27 @@ fn no_claim_reaches_a_height_that_no_chain_has() {
     assert_eq!(import(&mut record, 7, &floor(last + 1), true), Err(too_high));
     assert_eq!(record, record_with_window());
 }
+
+#[test]
+fn a_key_passes_to_another_team_and_back_and_keeps_its_lease() {
+    let before = record_with_window();
+    let (mut record, other) = (before.clone(), "other-team".parse().unwrap());
+    assert_eq!(record.name_for_teams(), before.name.as_str());
+    assert_eq!(set_team(&mut record, 6, &other), Err(Denial::VersionMoved { current: 7, expected: 6 }));
+
+    assert_eq!(set_team(&mut record, 7, &other), Ok(Verdict::Changed { version: 8 }));
+    assert_eq!(record.name_for_teams(), "other-team");
+    assert!(matches!(set_team(&mut record, 7, &other), Ok(Verdict::AlreadyDone { version: 8, .. })));
+
+    assert_eq!(set_team(&mut record, 8, &before.name), Ok(Verdict::Changed { version: 9 }));
+    assert_eq!(record, KeyRecord { version: 9, ..before });
+}
+
+#[test]
+fn only_the_first_rule_version_refuses_a_window() {
+    let policy = |window_heights| Policy { window_heights, ..Policy::default() };
+    let first = OldRules { lacks_windows: true, ..OldRules::none() };
+    assert_eq!(check_windows_known(policy(0), first), Ok(()));
+    assert_eq!(check_windows_known(policy(1), first), Err(Denial::RulesTooOld { current: 1, needed: 2 }));
+    assert_eq!(check_windows_known(policy(1), OldRules::none()), Ok(()));
+}

@@ -3,6 +3,7 @@
 use crate::build::{CLUSTER, COMETBFT, key_id, reason, signer};
 use crate::claims::under_rules;
 use interlock_core::book::RULES_NEWEST;
+use interlock_core::fleet::FleetChange;
 use interlock_core::{Action, ClusterId, Command, KeyId};
 
 /// A node stops at a command that it does not understand. So a command that every release refuses must not count.
@@ -37,5 +38,16 @@ fn a_signer_is_in_maintenance_once_and_until_its_own_end() {
 
         let expected: Vec<_> = expected.iter().copied().map(signer).collect();
         assert_eq!(machine.state.book().settings().in_maintenance(), expected);
+    }
+}
+
+#[test]
+fn only_a_change_for_this_cluster_reaches_its_fleet() {
+    let mut machine = under_rules(RULES_NEWEST);
+    let change = FleetChange::AddList { id: 1, list: Vec::new().into(), replaces: [].into() };
+    let action = Action::Fleet(Box::new(change));
+    for (cluster, lists) in [(ClusterId([9; 16]), 0), (CLUSTER, 1)] {
+        machine.apply(&Command { cluster, key: KeyId::of_cluster(cluster), action: action.clone() });
+        assert_eq!(machine.state.book().fleet().lists.len(), lists);
     }
 }
