@@ -145,3 +145,16 @@ fn the_approval_names_the_reservation_that_it_rests_on() {
     windows.reserved(Reserved { at: at(3), ..reserved(CLUSTER, 3, 109) }).unwrap();
     assert_eq!(windows.approve(&precommit(109, 1)).unwrap().unwrap().at, at(2));
 }
+
+#[test]
+fn inside_a_window_the_first_level_of_a_baker_has_a_limit() {
+    use crate::tezos::{Kind, Position, TezosIntent, TezosRecord};
+
+    let mut windows = started();
+    let watermark = crate::Watermark::Tezos(TezosRecord::default());
+    windows.reserved(Reserved { watermark, ..reserved(CLUSTER, 3, u64::MAX) }).unwrap();
+
+    let position = Position { kind: Kind::Attestation, level: 5_000_000, round: 0 };
+    let intent = Intent::Tezos(TezosIntent { position, payload: crate::Digest([1; 32]) });
+    assert_eq!(rule(&mut windows, &intent), Some(Rule::JumpBounded));
+}

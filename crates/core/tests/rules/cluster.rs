@@ -1,10 +1,11 @@
 //! What holds for a whole cluster: its rule version, and the signers in maintenance.
 
-use crate::build::{CLUSTER, COMETBFT, key_id, reason, signer};
+use crate::build::{CLUSTER, COMETBFT, GENERIC, add_key, key_id, reason, signer};
 use crate::claims::under_rules;
 use interlock_core::book::RULES_NEWEST;
+use interlock_core::command::AddKey;
 use interlock_core::fleet::FleetChange;
-use interlock_core::{Action, ClusterId, Command, KeyId};
+use interlock_core::{Action, ClusterId, Command, KeyId, Policy};
 
 /// A node stops at a command that it does not understand. So a command that every release refuses must not count.
 #[test]
@@ -49,5 +50,16 @@ fn only_a_change_for_this_cluster_reaches_its_fleet() {
     for (cluster, lists) in [(ClusterId([9; 16]), 0), (CLUSTER, 1)] {
         machine.apply(&Command { cluster, key: KeyId::of_cluster(cluster), action: action.clone() });
         assert_eq!(machine.state.book().fleet().lists.len(), lists);
+    }
+}
+
+#[test]
+fn a_replay_before_rule_version_8_still_adds_a_key_under_a_second_protocol() {
+    for (rules, is_denied) in [(7, false), (8, true)] {
+        let mut machine = under_rules(rules);
+        let first = add_key(COMETBFT, Policy::default());
+        let second = AddKey { public_key: first.public_key.clone(), ..add_key(GENERIC, Policy::default()) };
+        assert!(!machine.apply(&first.into_command(CLUSTER)).is_denied());
+        assert_eq!(machine.apply(&second.into_command(CLUSTER)).is_denied(), is_denied, "{rules}");
     }
 }
