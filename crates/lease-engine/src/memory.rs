@@ -5,7 +5,7 @@
 
 use interlock_client::KeyView;
 use interlock_core::cometbft::Position;
-use interlock_core::{ClusterId, Holder, KeyId};
+use interlock_core::{ClusterId, KeyId};
 use interlock_disk::{DirectoryLock, Disk, ReadFileError, checksummed, read_checked, replace_file};
 use interlock_host::Mutex;
 use minicbor::{Decode, Encode};
@@ -53,6 +53,14 @@ impl Remembered {
     }
 }
 
+/// What this process does for a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duty {
+    /// It has the lease, or a share of the key.
+    Signs,
+    StandsBy,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(transparent)]
 pub struct KeyMemory(#[n(0)] pub BTreeMap<KeyId, Remembered>);
@@ -75,15 +83,15 @@ impl KeyMemory {
     }
 
     /// Ignores a view that is behind this memory. Returns whether it has changed.
-    pub(crate) fn learn(&mut self, key: KeyId, cluster: ClusterId, me: &Holder, view: &KeyView) -> bool {
+    pub(crate) fn learn(&mut self, key: KeyId, cluster: ClusterId, duty: Duty, view: &KeyView) -> bool {
         let known = self.0.get(&key).copied();
         if known.is_some_and(|known| known.lost_by(cluster, view).is_some()) {
             return false;
         }
 
-        // A holder would write after each vote, to the disk that its next vote waits for.
+        // A signer that signs would write after each vote, to the disk that its next vote waits for.
         let mut approved = known.filter(|known| known.cluster == cluster).and_then(|known| known.approved);
-        if view.holder.as_ref() != Some(me) && view.content.is_some() {
+        if duty == Duty::StandsBy && view.content.is_some() {
             approved = view.approved;
         }
         let new = Remembered { cluster, is_stopped: view.stays_stopped, version: view.version, approved };

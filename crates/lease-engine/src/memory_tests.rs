@@ -2,7 +2,7 @@
 
 use super::*;
 use interlock_core::cometbft::{Content, Step, Timestamp};
-use interlock_core::{Digest, Epoch, Incarnation};
+use interlock_core::{Digest, Epoch, Holder, Incarnation};
 use interlock_disk::SimDisk;
 use interlock_proto::HolderSignatures;
 use proptest::prelude::*;
@@ -47,7 +47,7 @@ proptest! {
         };
         let mut memory = KeyMemory::default();
         for steps in &seen {
-            memory.learn(KEY, CLUSTER, &process("beta"), &after(*steps));
+            memory.learn(KEY, CLUSTER, Duty::StandsBy, &after(*steps));
         }
 
         let (remembered, newest) = (memory.0[&KEY], seen.into_iter().max().unwrap());
@@ -61,7 +61,7 @@ proptest! {
 fn a_holder_writes_for_a_freeze_and_not_for_its_votes() {
     let mut memory = KeyMemory::default();
     let changes = [(1, 1), (2, 1), (2, 2)]
-        .map(|(height, version)| memory.learn(KEY, CLUSTER, &process("alpha"), &view(height, version)));
+        .map(|(height, version)| memory.learn(KEY, CLUSTER, Duty::Signs, &view(height, version)));
     assert_eq!(changes, [true, false, true]);
 }
 

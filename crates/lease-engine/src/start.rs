@@ -1,7 +1,7 @@
 //! Starts the keys of a process: their sessions with the guard nodes, their drains, and the disk probe.
 
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
-use crate::memory::{KeyMemory, MemoryFile};
+use crate::memory::{Duty, KeyMemory, MemoryFile};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
 use crate::timing::{Timing, Undecided};
 use interlock_client::{
@@ -78,7 +78,13 @@ pub struct Start<'a> {
     pub signature_log: Option<Arc<SignatureLog>>,
 }
 
-type Views = BTreeMap<KeyId, watch::Receiver<Option<KeyView>>>;
+type Views = BTreeMap<KeyId, Followed>;
+
+#[derive(Debug)]
+struct Followed {
+    view: watch::Receiver<Option<KeyView>>,
+    is_split: bool,
+}
 
 /// The running parts that all keys share.
 #[derive(Debug)]
@@ -158,9 +164,11 @@ fn learn_from(
 ) -> impl Fn(&mut KeyMemory) -> bool {
     move |memory| {
         let mut has_changed = false;
-        for (key, view) in views.lock().iter() {
+        for (key, Followed { view, is_split }) in views.lock().iter() {
             if let Some(view) = &*view.borrow() {
-                has_changed |= memory.learn(*key, cluster, &me, view);
+                let takes_part = *is_split || view.holder.as_ref() == Some(&me);
+                let duty = if takes_part { Duty::Signs } else { Duty::StandsBy };
+                has_changed |= memory.learn(*key, cluster, duty, view);
             }
         }
         has_changed
@@ -197,7 +205,7 @@ impl Started {
         self.sessions.take_trials(key.id(), board.trial(Arc::clone(&self.disk)));
         let window = Window::new(self.guard.cluster(), key.id(), self.me.clone());
         let protocol = key.protocol();
-        self.views.lock().insert(key.id(), view.clone());
+        self.views.lock().insert(key.id(), Followed { view: view.clone(), is_split });
         let remembered = self.memory.at_start.0.get(&key.id()).copied();
         Arc::new(LeasedSigner {
             name,
