@@ -79,9 +79,11 @@ pub struct EthereumConfig {
 pub struct BeaconWitnessConfig {
     #[serde(deserialize_with = "super::witness::addresses")]
     pub beacon_nodes: Vec<String>,
-    pub on_foreign: OnForeign,
-    /// A key that was added, unfrozen or restored begins when it was not live for this many epochs.
-    pub wait_epochs: u64,
+    /// `None`: a copy freezes its key if two nodes show it, and a slashing only raises the alarm.
+    pub on_foreign: Option<OnForeign>,
+    /// A key that was added, unfrozen or restored begins when it was not live for this many epochs. `None`: it waits
+    /// only if it was live without an approval.
+    pub wait_epochs: Option<u64>,
     /// Whether the duties are read for reports. `None`: they are.
     pub uptime: Option<bool>,
 }
@@ -96,13 +98,13 @@ impl BeaconWitnessConfig {
                 "beacon_nodes: give 1 to {NODES_PER_KEY_MAX} addresses, each with its own host or port"
             ));
         }
-        if self.on_foreign == OnForeign::Freeze && nodes.len() < 2 {
+        if self.on_foreign == Some(OnForeign::Freeze) && nodes.len() < 2 {
             return Err(
                 "a freeze needs two beacon_nodes, because one can lie: add one, or use \"alarm\"".to_owned()
             );
         }
-        if self.wait_epochs > WAIT_EPOCHS_MAX {
-            return Err(format!("wait_epochs is {}: use 0 to {WAIT_EPOCHS_MAX}", self.wait_epochs));
+        if let Some(epochs) = self.wait_epochs.filter(|epochs| *epochs > WAIT_EPOCHS_MAX) {
+            return Err(format!("wait_epochs is {epochs}: use 0 to {WAIT_EPOCHS_MAX}"));
         }
         Ok(())
     }

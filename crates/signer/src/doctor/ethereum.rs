@@ -1,5 +1,5 @@
-//! Checks a signer of Ethereum keys: what it may have signed, what the guard cluster knows of the same keys, and the
-//! next fork of their network.
+//! Checks a signer of Ethereum keys: what it may have signed, what the guard cluster knows of the same keys, the
+//! next fork of their network, and its beacon nodes.
 //!
 //! Key files are not opened. Opening thousands of keystores would slow down a signer on the same machine.
 
@@ -7,8 +7,9 @@ use crate::config::{ConfigError, SignerConfig};
 use crate::doctor::guard::GUARD;
 use crate::doctor::own_files::{DAMAGED_FIX, WATERMARK};
 use crate::doctor::{Finding, Severity, fork};
-use crate::ethereum::Permissions;
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
+use crate::ethereum::{Permissions, check_beacon_node};
+use futures::future::join_all;
 use interlock_client::{GetKeyError, KeyState, TlsMaterial};
 use interlock_core::{Digest, KeyId, SignerId};
 use interlock_disk::RealDisk;
@@ -23,6 +24,7 @@ const READ_ATTEMPTS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The subject of findings about all keys together.
 const KEYS: &str = "keys";
+const WITNESS: &str = "witness";
 
 /// Checks a configuration for the doctor. `interlock web3signer` gets the place of the keys on its command line. So the
 /// configuration of an enrolled signer may have no keys.
@@ -75,7 +77,11 @@ pub(super) async fn check_keys(
             }
         }
     }
-    findings.push(match network(config, root) {
+    let network = network(config, root);
+    if let Some(network) = network.as_ref().filter(|_| ask_guard) {
+        findings.extend(check_beacon_nodes(config, network).await);
+    }
+    findings.push(match network {
         Some(network) => fork::check(&network, now()),
         None => {
             let message =
@@ -84,6 +90,29 @@ pub(super) async fn check_keys(
             Finding::warning(fork::FORK, "network", message, fix)
         }
     });
+}
+
+/// An address can have an API key, so the findings name the nodes by their numbers.
+async fn check_beacon_nodes(config: &SignerConfig, network: &Network) -> Vec<Finding> {
+    let urls = config.ethereum.iter().flat_map(|it| &it.witness).flat_map(|witness| &witness.beacon_nodes);
+    let results = join_all(urls.map(|url| check_beacon_node(url, network))).await;
+
+    let finding = |(result, number): (Result<(), String>, usize)| {
+        let about = format!("beacon node {number}");
+        match result {
+            Ok(()) => Finding::good(WITNESS, about, "it shows which validators are live"),
+            Err(error) => {
+                let fix = "fix this node before you stop an old signer, or remove it from beacon_nodes";
+                Finding::warning(
+                    WITNESS,
+                    about,
+                    format!("it may miss a copy, and ends no wait: {error}"),
+                    fix,
+                )
+            }
+        }
+    };
+    results.into_iter().zip(1..).map(finding).collect()
 }
 
 async fn journal(config: &SignerConfig, findings: &mut Vec<Finding>) -> Option<(Owner, Marks)> {

@@ -139,7 +139,7 @@ impl Api {
         if let Err(forbidden) = self.effects.check(&key.shared.key, request.effect(), http_request.client) {
             return answer::error(StatusCode::FORBIDDEN, &forbidden.to_string());
         }
-        let waits = self.wait_refusal(key.shared.key.id(), &request).await;
+        let waits = self.wait_refusal(&key.shared.key, &request).await;
         // The key can be removed during the wait.
         let Some(key) = self.key(identifier) else { return self.missing_key() };
         let signed = match request {
@@ -181,18 +181,27 @@ impl Api {
         answer::error(StatusCode::NOT_FOUND, "this signer does not have the key")
     }
 
-    /// The checks that can take time. A waiting key signs no message that can make its validator live. Otherwise the
-    /// wait would never end.
-    async fn wait_refusal(&self, key: KeyId, request: &SignRequest) -> Option<Refused> {
+    /// The checks that can take time.
+    async fn wait_refusal(&self, private_key: &Arc<Key>, request: &SignRequest) -> Option<Refused> {
+        let key = private_key.id();
         if request.effect().is_final() {
             return self.effects.confirm_active(key).await.err();
         }
-        let witness = self.witness.as_ref().filter(|_| !is_batched(request))?;
-        // The refusal of a stopped key must name its state.
-        if !self.keys.standing.is_active(key) {
+        // This signer can learn of an unfreeze later than the leader, so a key that looks stopped is checked too.
+        if matches!(request, SignRequest::Slashable(_)) {
+            return self.witness.as_ref()?.check_start(private_key).await.err();
+        }
+        if is_batched(request) || !self.keys.standing.is_active(key) {
             return None;
         }
-        witness.check_wait(key, matches!(request, SignRequest::Unslashable(_))).await.err()
+
+        // The key may have been stopped before this process started.
+        if self.keys.standing.described_at(key).is_none()
+            && let Err(refused) = self.effects.confirm_active(key).await
+        {
+            return Some(refused);
+        }
+        self.witness.as_ref()?.check_wait(key).await.err()
     }
 
     fn key(&self, identifier: &str) -> Option<Arc<LoadedKey>> {
@@ -219,11 +228,13 @@ impl Api {
 
     /// Reports a refused attestation, until this signer signs another one. Blocks are too rare to tell anything.
     fn report(&self, key: KeyId, asked: Position, signed: &Result<Vec<u8>, Refused>) {
-        let (Position::EthereumAttestation { .. }, reporter) = (asked, &self.keys.standing.reporter) else {
-            return;
-        };
+        let Position::EthereumAttestation { target_epoch, .. } = asked else { return };
+        let reporter = &self.keys.standing.reporter;
         match signed.as_ref().map_err(|refused| (refused.is_late(), refused)) {
-            Ok(_) => reporter.forget_refusals(key),
+            Ok(_) => {
+                reporter.forget_refusals(key);
+                self.witness.iter().for_each(|witness| witness.last_approval.raise(target_epoch));
+            }
             Err((Some(is_late), refused)) => {
                 let is_harmless = is_late || self.is_planned_wait(key, refused);
                 reporter.add_refusal(key, Some(asked), is_harmless, refused.cause(), &refused.to_string())

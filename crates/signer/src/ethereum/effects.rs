@@ -75,14 +75,14 @@ impl Effects {
     }
 
     /// Asks the leader whether the key is active now. A signer that is cut off misses a freeze, so what it remembers is
-    /// not enough for a final message.
+    /// not enough for a final message. After a start, it knows no state at all.
     pub(super) async fn confirm_active(&self, key: KeyId) -> Result<(), Refused> {
         if !self.keys.standing.is_active(key) {
             return Err(not_active());
         }
         let unknown = |cause: &str| {
             Refused::Unavailable(format!(
-                "the state of the key is unknown, so it signs no exit and no deposit: {cause}"
+                "the state of the key is unknown, so it does not sign this: {cause}"
             ))
         };
 

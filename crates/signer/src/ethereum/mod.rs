@@ -22,6 +22,7 @@ pub use enroll::{EnrolledKeys, RefusedKey, enroll_ethereum, enroll_ethereum_agai
 pub use guarded::{Newest, NotGuarded};
 pub use interlock_gate::watermark::validators::read as read_validator_marks;
 pub use permissions::Permissions;
+pub(crate) use witness::check_beacon_node;
 pub use witness::fuzzing;
 
 use crate::config::{ConfigError, HttpsConfig, SignerConfig};
@@ -38,6 +39,7 @@ use interlock_gate::watermark::JournalError;
 use interlock_gate::watermark::validators::{Journal, MarksError, Opened, Owner, write_together};
 use interlock_host::{Listener, Worker, disk_takes_time};
 use interlock_lease_engine::memory::MemoryFile;
+use interlock_messages::ethereum::Network;
 use keys::Keys;
 use load::load_all;
 use page::SharedKeys;
@@ -49,7 +51,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use witness::Witness;
+use witness::{LastApproval, Witness};
 
 /// Why a signer of Ethereum validators is not enrolled, does not start, or has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -165,6 +167,20 @@ async fn listen(address: SocketAddr) -> Result<(Listener, SocketAddr), EthereumE
     Ok((listener, address))
 }
 
+fn start_witness(
+    disk: &Arc<dyn Disk>,
+    config: &SignerConfig,
+    keys: &Arc<Keys>,
+    schedule: &watch::Receiver<Network>,
+    process: &mut Process,
+) -> Result<Option<Arc<Witness>>, ConfigError> {
+    let Some(settings) = config.ethereum.as_ref().and_then(|it| it.witness.clone()) else { return Ok(None) };
+    let last_approval =
+        LastApproval::open(Arc::clone(disk), &config.state_dir, &process.state_lock, keys.cluster);
+    let witness = Witness::start(keys, settings, schedule.clone(), last_approval, &mut process.background);
+    witness.map(Some).map_err(|problem| ConfigError::Ethereum { problem })
+}
+
 impl EthereumSigner {
     /// Starts a signer on this machine's disk. With a tap, every signature of a block or an attestation is appended to
     /// that file before it is sent.
@@ -213,9 +229,7 @@ impl EthereumSigner {
         let schedule =
             fork::follow(&network, ethereum, keys.standing.reporter.clone(), &mut process.background);
         let schedule = schedule.map_err(|problem| ConfigError::Ethereum { problem })?;
-        let start_witness = |config| Witness::start(&keys, config, schedule.clone(), &mut process.background);
-        let witness = ethereum.witness.clone().map(start_witness);
-        let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
+        let witness = start_witness(&disk, config, &keys, &schedule, &mut process)?;
         let effects = Arc::new(Effects::new(Arc::clone(&keys), permissions));
         process.background.spawn(Arc::clone(&effects).report());
         let api = Arc::new(Api::new(

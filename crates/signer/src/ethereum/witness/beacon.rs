@@ -3,11 +3,12 @@
 //! Upstream: `ethereum/beacon-APIs`. All numbers are JSON strings. An empty list of validators means all of them.
 //! Lighthouse and Nimbus know the liveness of no epoch before the previous one. Prysm knows the rewards of an epoch
 //! only after the next one has ended, and refuses a list with a validator that did not exist then. Prysm 7.1.2 has only
-//! version 1 of the proposer duties, which Gloas deprecates.
+//! version 1 of the proposer duties, which Gloas deprecates. By default, Teku and Grandine refuse to give liveness.
 
 use super::streaks::Liveness;
 use super::validator::Validator;
 use crate::ethereum::web3signer::answer::prefixed;
+use futures::future::join_all;
 use interlock_core::{KeyId, PublicKey};
 use interlock_host::try_blocking;
 use interlock_http::header::{CONTENT_TYPE, HeaderValue};
@@ -17,7 +18,7 @@ use interlock_witness::address::target_of;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,9 @@ const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 const KEYS_AT_ONCE: usize = 5_000;
 /// Slots without a block at the end of an epoch, after which a node counts as behind.
 const MISSED_SLOTS_MAX: u64 = 4;
+/// The first slots of an epoch whose blocks show validators that were live.
+const PROBED_SLOTS: u64 = 8;
+const TRACKING: &str = "Teku needs --beacon-liveness-tracking-enabled, and Grandine needs --track-liveness";
 const MALFORMED: &str = "this is not the answer of a beacon node";
 
 pub(super) type PublicKeys = BTreeMap<KeyId, PublicKey>;
@@ -41,7 +45,7 @@ pub(crate) struct Beacon {
     pub(super) validators: Arc<Validators>,
     /// Whether the node was [`Condition::Sound`] when it gave them.
     pub(super) is_sound: bool,
-    /// The newest epochs in a row in which it was not sound.
+    /// The newest epochs in a row in which it was not sound, or gave no liveness.
     pub(super) skipped_epochs: usize,
 }
 
@@ -304,13 +308,52 @@ impl Beacon {
 
     /// Whether each key was live in an epoch that has ended. Call [`Self::read_validators`] first. A doubtful
     /// node gives only the live keys, so it cannot end a wait.
-    pub(super) async fn liveness(&self, epoch: u64, keys: &PublicKeys) -> Result<Liveness, String> {
-        let mut rows: Vec<LivenessRow> = Vec::new();
-        if let Some(indices) = list(self.validators.values().map(|validator| validator.index)) {
-            rows = self.ask(&format!("v1/validator/liveness/{epoch}"), Some(indices)).await?;
+    pub(super) async fn liveness(
+        &self,
+        network: &Network,
+        epoch: u64,
+        keys: &PublicKeys,
+    ) -> Result<Liveness, String> {
+        let found = self.unchecked_liveness(epoch, keys).await?;
+        if self.is_sound && !found.values().any(|is_live| *is_live) {
+            self.check_tracking(network, epoch).await?;
         }
+        Ok(found)
+    }
 
-        let live: BTreeMap<u64, bool> = rows.iter().map(|row| (row.index.0, row.is_live)).collect();
+    /// Fails if the node gives no liveness, or calls none of the proposers of its own blocks live. A node that shows no
+    /// block is believed.
+    pub(super) async fn check_tracking(&self, network: &Network, epoch: u64) -> Result<(), String> {
+        let Slot(first_slot) = network.first_slot_of(EthereumEpoch(epoch));
+        let slots = (first_slot..).take(PROBED_SLOTS.min(network.slots_per_epoch()) as usize);
+        let headers = join_all(slots.map(|slot| self.header(slot))).await;
+        let proposers =
+            BTreeSet::from_iter(headers.into_iter().filter_map(|it| Some(it.ok()??.proposer_index)));
+
+        // Each network has validator 0, so the request is never empty.
+        let indices = proposers.iter().copied().chain(proposers.is_empty().then_some(0));
+        let live = self.live_indices(epoch, indices).await?;
+        if proposers.is_empty() || live.values().any(|is_live| *is_live) {
+            return Ok(());
+        }
+        Err(format!("it calls no proposer of epoch {epoch} live, so it may track no liveness; {TRACKING}"))
+    }
+
+    async fn live_indices(
+        &self,
+        epoch: u64,
+        indices: impl Iterator<Item = u64>,
+    ) -> Result<BTreeMap<u64, bool>, String> {
+        let Some(indices) = list(indices) else { return Ok(BTreeMap::new()) };
+        let rows = self.ask(&format!("v1/validator/liveness/{epoch}"), Some(indices)).await;
+        let rows: Vec<LivenessRow> = rows.map_err(|error| format!("{error}; {TRACKING}"))?;
+        Ok(rows.iter().map(|row| (row.index.0, row.is_live)).collect())
+    }
+
+    /// The same as [`Self::liveness`], for any epoch. Only the live keys count, because the node may track nothing.
+    pub(super) async fn unchecked_liveness(&self, epoch: u64, keys: &PublicKeys) -> Result<Liveness, String> {
+        let live =
+            self.live_indices(epoch, self.validators.values().map(|validator| validator.index)).await?;
         let is_live = |id| self.validators.get(id).map_or(Some(false), |it| live.get(&it.index).copied());
         let found: Option<Liveness> = keys.keys().map(|id| Some((*id, is_live(id)?))).collect();
         let mut found = found.ok_or("its answer lacks some validators")?;

@@ -34,7 +34,7 @@ impl World {
     async fn liveness(&mut self) -> Result<Vec<bool>, String> {
         self.beacon.read_validators(&self.network, epoch_now() - 1, &self.keys).await?;
         for _ in 0..50 {
-            match self.beacon.liveness(epoch_now() - 1, &self.keys).await {
+            match self.beacon.liveness(&self.network, epoch_now() - 1, &self.keys).await {
                 Err(error) if error.contains("/liveness/") && error.contains("status 400") => {}
                 found => return found.map(|found| found.into_values().collect()),
             }

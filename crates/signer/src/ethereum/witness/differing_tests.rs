@@ -183,7 +183,7 @@ impl Case {
         let liars = self.count(&[Kind::Liar]);
         for (index, (key, public)) in self.keys.iter().enumerate() {
             let is_quiet = truthful + liars > 0 && !self.any_shows(public, |view| &view.attesting);
-            assert_eq!(streaks.quiet_epochs(*key), u64::from(is_quiet), "{name}: {index}");
+            assert_eq!(streaks.quiet(*key).count(), usize::from(is_quiet), "{name}: {index}");
 
             let expected = match self.true_duties(index).absence {
                 _ if self.any_shows(public, |view| &view.slashed) => Some(Standing::Slashed),
@@ -228,7 +228,7 @@ async fn one_node_spoils_no_account_and_hides_no_danger() {
             *server.view.lock() = view.clone();
             let mut node = Beacon::new(&server.url).unwrap();
             if node.read_validators(&network, PRESENT - 1, &world.keys).await.is_ok() {
-                answers.push(node.liveness(PRESENT - 1, &world.keys).await.unwrap());
+                answers.push(node.liveness(&network, PRESENT - 1, &world.keys).await.unwrap());
             }
             urls.push(server.url.clone());
             nodes.push(node);

@@ -21,7 +21,7 @@ pub async fn read_beacon_node(url: &str, network: Network, key: PublicKey) -> Re
     let id = KeyId([0; 32]);
     let keys = [(id, key)].into();
     node.read_validators(&network, epoch, &keys).await?;
-    node.liveness(epoch, &keys).await?;
+    node.liveness(&network, epoch, &keys).await?;
     node.proposers(&network, 0).await?;
     let header = node.header(1).await?.ok_or("no block")?;
     node.has_payload(&network, &header).await?;

@@ -2,48 +2,54 @@
 //! which were live.
 //!
 //! The leader compares the live keys with its approvals. One beacon node can cause an alarm, and can make a key wait
-//! that has not begun to sign. A freeze needs two nodes that both show an attestation, or a slashing.
+//! that has not begun to sign. A freeze needs two nodes that both show an attestation, or a slashing. By default, a
+//! slashing freezes nothing: the key may be in use, and the answers have no signatures.
 //!
 //! Only a sound node can end a wait, or add to the account: see [`beacon::Condition`].
 
 mod account;
 mod beacon;
 pub mod fuzzing;
+mod last_approval;
+mod look;
 mod poll;
+mod start;
 mod streaks;
 mod validator;
+mod wait;
 
 pub(super) use beacon::{Beacon, Forks};
+pub(super) use last_approval::LastApproval;
 
 use super::keys::Keys;
 use crate::config::{BeaconWitnessConfig, OnForeign};
-use crate::sign::Refused;
 use account::{Accountant, Roster};
-use beacon::PublicKeys;
-use interlock_client::{CallLimits, KeySelector, Refusal, Repeat, get_key, unix_seconds};
-use interlock_core::{KeyId, Rule};
+use beacon::{Condition, PublicKeys};
+use interlock_client::unix_seconds;
+use interlock_core::KeyId;
 use interlock_health::Standing;
 use interlock_host::Mutex;
 use interlock_messages::ethereum::{EthereumEpoch, ForkDate, Network, Slot};
 use interlock_proto::v1::witness_request::Seen;
 use interlock_proto::{WITNESSED_MAX, v1, validator_standing_to_wire};
+use look::Looks;
+use start::Sighting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 use streaks::Streaks;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use validator::most_shown;
+use wait::Progress;
 
 /// Pause between two looks at the clock.
 const TICK: Duration = Duration::from_millis(250);
 /// Pause between two requests for the time of slot 0.
 const GENESIS_AGAIN: Duration = Duration::from_secs(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
-/// A validator client waits for this read, and gives up after 3 s.
-const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Single epochs can fail: Lodestar has no rewards if the next epoch ends without a block.
 const UNREAD_EPOCHS_MAX: usize = 3;
 
@@ -54,8 +60,15 @@ pub(super) struct Witness {
     keys: Arc<Keys>,
     config: BeaconWitnessConfig,
     streaks: Mutex<Streaks>,
-    /// Whether a key has begun to sign, while the guard nodes describe it with this log index. An unfreeze changes it.
-    begun: Mutex<BTreeMap<KeyId, (Option<u64>, bool)>>,
+    sightings: Mutex<BTreeMap<KeyId, Sighting>>,
+    /// Each is valid while the guard nodes describe its key with this log index.
+    progress: Mutex<BTreeMap<KeyId, (Option<u64>, Progress)>>,
+    looks: Looks,
+    /// The first round has ended, or cannot begin.
+    has_looked: AtomicBool,
+    /// `None`: the time of slot 0 is not known yet.
+    timed_network: watch::Sender<Option<Network>>,
+    pub(super) last_approval: LastApproval,
     /// Sound beacon nodes that answered about the newest epoch.
     answering: AtomicUsize,
     /// The newest epochs in a row whose duties no node has given, or no second node has confirmed.
@@ -68,14 +81,23 @@ impl Witness {
         keys: &Arc<Keys>,
         config: BeaconWitnessConfig,
         schedule: watch::Receiver<Network>,
+        last_approval: LastApproval,
         tasks: &mut JoinSet<()>,
     ) -> Result<Arc<Self>, String> {
-        let nodes = config.beacon_nodes.iter().map(|url| Beacon::new(url)).collect::<Result<_, _>>()?;
+        let connect = || config.beacon_nodes.iter().map(|url| Beacon::new(url)).collect::<Result<_, _>>();
+        let nodes = connect()?;
+        let look_nodes = connect()?;
+        let (looks, questions) = Looks::new();
         let witness = Arc::new(Self {
             keys: Arc::clone(keys),
             config,
             streaks: Mutex::default(),
-            begun: Mutex::default(),
+            sightings: Mutex::default(),
+            progress: Mutex::default(),
+            looks,
+            has_looked: AtomicBool::new(false),
+            timed_network: watch::Sender::new(None),
+            last_approval,
             answering: AtomicUsize::new(0),
             unread_epochs: AtomicUsize::new(0),
         });
@@ -84,53 +106,19 @@ impl Witness {
             tasks.spawn(Accountant::new(&witness.config.beacon_nodes)?.run(Arc::clone(&witness), receiver));
         }
         tasks.spawn(Arc::clone(&witness).run(nodes, schedule, rosters));
+        tasks.spawn(look::run(
+            Arc::clone(&witness),
+            look_nodes,
+            questions,
+            witness.timed_network.subscribe(),
+        ));
+        let saver = Arc::clone(&witness);
+        tasks.spawn(async move { saver.last_approval.keep_saving().await });
         Ok(witness)
     }
 
     pub(super) fn answering(&self) -> usize {
         self.answering.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn wait_epochs(&self) -> u64 {
-        self.config.wait_epochs
-    }
-
-    /// Refuses a key that has not begun to sign, until it was not live for `wait_epochs`.
-    ///
-    /// Clients publish the messages of a slot after the slowest answer. So for a message that `needs_no_approval`, a
-    /// key that was waiting is refused without a call to the leader.
-    pub(super) async fn check_wait(&self, key: KeyId, needs_no_approval: bool) -> Result<(), Refused> {
-        let quiet = self.streaks.lock().quiet_epochs(key);
-        let wanted = self.config.wait_epochs;
-        if quiet >= wanted {
-            return Ok(());
-        }
-
-        let described_at = self.keys.standing.described_at(key);
-        let known =
-            self.begun.lock().get(&key).filter(|(at, _)| *at == described_at).map(|(_, begun)| *begun);
-        let has_begun = match known {
-            Some(has_begun) if has_begun || needs_no_approval => has_begun,
-            _ => self.has_begun(key).await?,
-        };
-        self.begun.lock().insert(key, (described_at, has_begun));
-        if has_begun {
-            return Ok(());
-        }
-        let message =
-            format!("the key waits until its validator was not live for {wanted} epochs; so far {quiet}");
-        Err(Refused::Denied(Refusal { rule: Rule::Witnessed.number(), message }))
-    }
-
-    async fn has_begun(&self, key: KeyId) -> Result<bool, Refused> {
-        let limits = CallLimits {
-            deadline: Instant::now() + READ_TIMEOUT,
-            attempt_timeout: READ_TIMEOUT / 2,
-            repeat: Repeat::Always,
-        };
-        let read = get_key(&self.keys.leader, &KeySelector::Id(key), limits).await;
-        let (_, record) = read.map_err(|error| Refused::Unavailable(error.to_string()))?;
-        Ok(!record.starting)
     }
 
     async fn run(
@@ -139,11 +127,17 @@ impl Witness {
         schedule: watch::Receiver<Network>,
         rosters: watch::Sender<Option<Arc<Roster>>>,
     ) {
-        let network =
-            with_time(self.keys.shared_signer.network.clone(), &nodes, || self.set_error(Some(BLIND))).await;
+        let failed = || {
+            self.set_error(Some(BLIND));
+            self.has_looked.store(true, Ordering::Release);
+        };
+        let network = with_time(self.keys.shared_signer.network.clone(), &nodes, failed).await;
+        self.timed_network.send_replace(Some(network.clone()));
         let mut checked = None;
         loop {
             let ended = ended_epoch(&network);
+            // In the first epoch of a network, no round can begin.
+            self.has_looked.fetch_or(ended.is_none(), Ordering::Release);
             if let Some(epoch) = ended.filter(|_| ended != checked) {
                 let is_first = std::mem::replace(&mut checked, ended).is_none();
                 let keys =
@@ -178,7 +172,7 @@ impl Witness {
         }
         let owing =
             nodes.iter().flat_map(|node| node.validators.iter()).find(|(_, it)| it.must_attest(epoch));
-        if let Some((key, _)) = owing.filter(|_| self.config.on_foreign == OnForeign::Freeze) {
+        if let Some((key, _)) = owing.filter(|_| self.config.on_foreign == Some(OnForeign::Freeze)) {
             let mut able = 0;
             for node in nodes.iter().filter(|node| node.validators.contains_key(key)) {
                 able += usize::from(node.attested(epoch, &[*key]).await.is_ok());
@@ -205,14 +199,15 @@ impl Witness {
     async fn observe(&self, network: &Network, epoch: u64, keys: &PublicKeys, nodes: &mut [Beacon]) {
         let mut answers = Vec::new();
         let mut answering = 0;
-        for node in nodes {
+        for (node, number) in nodes.iter_mut().zip(1..) {
             let liveness = match node.read_validators(network, epoch, keys).await {
-                Ok(()) => node.liveness(epoch, keys).await,
+                Ok(()) => node.liveness(network, epoch, keys).await,
                 Err(error) => Err(error),
             };
-            node.skipped_epochs = if node.is_sound { 0 } else { node.skipped_epochs + 1 };
+            node.skipped_epochs = if node.is_sound && liveness.is_ok() { 0 } else { node.skipped_epochs + 1 };
             match liveness {
                 Ok(answer) => {
+                    self.add_sightings(epoch, number, &answer);
                     answers.push(answer);
                     answering += usize::from(node.is_sound);
                 }
@@ -223,6 +218,7 @@ impl Witness {
         }
         self.answering.store(answering, Ordering::Relaxed);
         self.streaks.lock().add(epoch, answers.iter());
+        self.has_looked.store(true, Ordering::Release);
     }
 
     /// `None`: no standing is known, or the guard cluster keeps no account of epochs.
@@ -234,7 +230,7 @@ impl Witness {
             standings.push(v1::ValidatorStanding {
                 key_id: key.0.to_vec(),
                 standing: validator_standing_to_wire(standing),
-                freeze: self.config.on_foreign == OnForeign::Freeze && showing_slashed(key, nodes) >= 2,
+                freeze: self.config.on_foreign == Some(OnForeign::Freeze) && showing_slashed(key, nodes) >= 2,
             });
         }
 
@@ -267,7 +263,7 @@ impl Witness {
             "witness: {} keys were live in epoch {epoch} without an approval, such as {example}",
             foreign.len()
         );
-        if self.config.on_foreign == OnForeign::Freeze {
+        if self.config.on_foreign != Some(OnForeign::Alarm) && nodes.len() >= 2 {
             report.freeze = true;
             let frozen =
                 BTreeSet::from_iter(self.send(&report, &attested_twice(nodes, epoch, &foreign).await).await?);
@@ -294,6 +290,17 @@ impl Witness {
         let answer = self.keys.shared_signer.guard.witness(request, Instant::now() + LEADER_TIMEOUT).await;
         answer.map_err(|error| error.to_string())
     }
+}
+
+/// Checks that a node could end a wait and show a copy. It needs no key, so it can run before a move.
+pub(crate) async fn check_beacon_node(url: &str, network: &Network) -> Result<(), String> {
+    let node = Beacon::new(url)?;
+    let network = network.clone().with_genesis_time(node.genesis_time(network).await?);
+    let epoch = ended_epoch(&network).ok_or("no epoch of its network has ended")?;
+    if let Condition::Doubtful(reason) = node.condition(&network, epoch).await? {
+        return Err(reason);
+    }
+    node.check_tracking(&network, epoch).await
 }
 
 /// While a node is skipped, another one can write the account alone.

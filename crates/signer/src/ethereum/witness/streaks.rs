@@ -2,6 +2,7 @@
 
 use interlock_core::KeyId;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// What one beacon node says about one epoch: whether each key was live.
 pub(super) type Liveness = BTreeMap<KeyId, bool>;
@@ -36,9 +37,11 @@ impl Streaks {
         }
     }
 
-    /// For how many of the newest epochs no node saw the key.
-    pub(super) fn quiet_epochs(&self, key: KeyId) -> u64 {
-        self.keys.get(&key).filter(|streak| !streak.is_live).map_or(0, |streak| streak.epochs)
+    /// The newest epochs in a row in which no node saw the key.
+    pub(super) fn quiet(&self, key: KeyId) -> Range<u64> {
+        let epochs = self.keys.get(&key).filter(|streak| !streak.is_live).map_or(0, |streak| streak.epochs);
+        let end = self.epoch.saturating_add(1);
+        end.saturating_sub(epochs)..end
     }
 
     /// The keys that were live in both of the newest epochs. One epoch is not enough: an aggregate needs no approval
@@ -94,7 +97,7 @@ mod tests {
                             };
                         (0..).zip(rounds.iter().rev()).take_while(fits).count() as u64
                     };
-                    let found = (streaks.quiet_epochs(key), streaks.live_twice().contains(&key));
+                    let found = (streaks.quiet(key).count() as u64, streaks.live_twice().contains(&key));
                     assert_eq!(found, (in_a_row(false), in_a_row(true) >= 2), "seed {seed}, step {step}");
                     *outcomes.entry((found.0.min(3), found.1)).or_insert(0) += 1;
                 }

@@ -46,6 +46,8 @@ pub(super) struct View {
     pub(super) epoch: Option<u64>,
     /// The answer to each request for liveness, instead of the true one.
     pub(super) liveness: Option<Value>,
+    /// It calls no validator live.
+    pub(super) tracks_nothing: bool,
     /// `None`: the fork has no date.
     pub(super) gloas_epoch: Option<u64>,
     pub(super) heze_epoch: Option<u64>,
@@ -136,8 +138,8 @@ impl View {
             ("v1/validator/liveness", _, Ok(epoch))
                 if epoch.abs_diff(now) <= 1 && *body != json!([]) =>
             {
-                let is_live =
-                    |index: &str| attests(index) || self.aggregating.contains(&index.parse().unwrap());
+                let aggregates = |index: &str| self.aggregating.contains(&index.parse().unwrap());
+                let is_live = |index: &str| !self.tracks_nothing && (attests(index) || aggregates(index));
                 let all =
                     texts(body)?.iter().map(|it| json!({"index": it, "is_live": is_live(it)})).collect();
                 self.liveness.clone().unwrap_or(all)

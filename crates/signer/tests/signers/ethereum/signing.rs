@@ -219,8 +219,9 @@ async fn harmless_messages_need_no_guard_cluster_but_a_key_that_was_not_stopped(
     let world = World::new().await;
     let config = world.config_without_time("alpha");
     enroll_ethereum(&config, false).await.unwrap();
-    (1..=3).for_each(|node| world.guard.set_up(node, false));
     let (signer, requests) = (start(&config).await, harmless(&world));
+    wait_for_description(&world, &signer, 0).await;
+    (1..=3).for_each(|node| world.guard.set_up(node, false));
     for request in &requests {
         let kind = request["type"].as_str().unwrap();
         // Messages that cannot be taken back need the leader. Duties do not.

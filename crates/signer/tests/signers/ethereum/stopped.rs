@@ -17,6 +17,7 @@ async fn exit(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
 }
 
 async fn wait_for_reveal(world: &World, signer: &EthereumSigner, number: usize, status: u16) {
+    wait_for_description(world, signer, number).await;
     let answered = async {
         while reveal(world, signer, number).await != status {
             sleep(Duration::from_millis(20)).await;
@@ -44,6 +45,7 @@ async fn a_frozen_key_signs_nothing_after_a_reload_until_it_is_unfrozen() {
     world.add(KEYS, NOTHING);
     world.guard.freeze(id(KEYS));
     let older = save();
+    wait_for_reveal(&world, &signer, 1, 200).await;
     world.guard.freeze(id(2));
     world.guard.freeze(id(0));
     wait_for_reveal(&world, &signer, 0, 412).await;
@@ -79,6 +81,31 @@ async fn a_frozen_key_signs_no_exit_directly_after_a_start() {
     world.guard.freeze(id(0));
     let signer = start(&config).await;
     assert_eq!((exit(&world, &signer, 0).await, exit(&world, &signer, 1).await), (412, 200));
+}
+
+/// Bug: after a restart without the guard cluster, each key signed the duties that need no approval.
+#[tokio::test]
+async fn after_a_restart_no_key_signs_a_duty_until_its_state_is_known() {
+    let world = World::new().await;
+    let config = world.enrolled().await;
+    let signer = start(&config).await;
+    one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
+    wait_for_reveal(&world, &signer, KEYS - 1, 412).await;
+    signer.shutdown().await;
+
+    // The signer misses this freeze, so its own files cannot know it.
+    world.guard.freeze(id(0));
+    set_reachable(&world, false);
+    let signer = start(&config).await;
+    let statuses = futures((0..KEYS).map(|number| reveal(&world, &signer, number))).await;
+    assert_eq!(statuses, [500; KEYS]);
+    assert_eq!(status_of(&signer, 0, world.request("AGGREGATION_SLOT")).await, 200);
+
+    world.guard.unfreeze(id(0));
+    set_reachable(&world, true);
+    for (number, status) in [200, 412, 412, 412, 412].into_iter().enumerate() {
+        wait_for_reveal(&world, &signer, number, status).await;
+    }
 }
 
 #[tokio::test]

@@ -192,6 +192,17 @@ pub(super) async fn status_of(signer: &EthereumSigner, number: usize, request: &
     sign(signer, &hex_key(number), request).await.0
 }
 
+/// Waits until a session has described the key. Before that, the signer asks the leader for its state.
+pub(super) async fn wait_for_description(world: &World, signer: &EthereumSigner, number: usize) {
+    eventually("an answer without a leader", async || {
+        world.guard.set_leader(None);
+        let status = status_of(signer, number, world.request("RANDAO_REVEAL")).await;
+        world.guard.set_leader(Some(1));
+        (status != 500).then_some(())
+    })
+    .await;
+}
+
 /// Asks for each type of message in the vectors of mainnet. Returns the types that get a signature, sorted.
 pub(super) async fn signed_types<'a>(
     world: &'a World,

@@ -4,20 +4,40 @@ use super::beacon_node::{BeaconNode, NETWORK, epoch_now};
 use super::support::*;
 use super::*;
 use interlock_core::KeyState;
+use interlock_signer::{Severity, Surroundings, examine};
 use interlock_testkit::wait::eventually;
 
 async fn node() -> BeaconNode {
     BeaconNode::start(MAINNET, (0..KEYS).map(hex_key).collect()).await
 }
 
-async fn watching(world: &World, signer: &str, nodes: &[&BeaconNode], settings: &str) -> EthereumSigner {
+fn config_with(world: &World, signer: &str, nodes: &[&BeaconNode], settings: &str) -> SignerConfig {
     let mut config = world.config_without_time(signer);
     world.write("mainnet.yaml", NETWORK);
     let urls: Vec<&str> = nodes.iter().map(|node| node.url.as_str()).collect();
     ethereum(&mut config).witness =
         Some(toml::from_str(&format!("beacon_nodes = {urls:?}\n{settings}")).unwrap());
+    config
+}
+
+async fn watching(world: &World, signer: &str, nodes: &[&BeaconNode], settings: &str) -> EthereumSigner {
+    let config = config_with(world, signer, nodes, settings);
     enroll_ethereum(&config, false).await.unwrap();
     start(&config).await
+}
+
+/// The witness has read an epoch completely when it asks about a later one.
+async fn wait_for_epochs(node: &BeaconNode, count: u64) {
+    let last = epoch_now() + count;
+    let is_asked = |path: &String| {
+        path.strip_prefix("/eth/v1/validator/liveness/").is_some_and(|it| it.parse::<u64>().unwrap() >= last)
+    };
+    eventually("more epochs", async || node.view.lock().asked.iter().any(is_asked).then_some(())).await;
+}
+
+async fn assert_waits(signer: &EthereumSigner, number: usize, target: u64) {
+    let (status, refusal) = sign(signer, &hex_key(number), &vote(target)).await;
+    assert!(status == 412 && refusal.contains("the key waits"), "key {number}: {status} {refusal}");
 }
 
 fn vote(target: u64) -> Value {
@@ -33,6 +53,106 @@ async fn wait_for_vote(signer: &EthereumSigner, number: usize, target: u64) {
         }
     };
     timeout(PATIENCE * 3, signed).await.unwrap_or_else(|_| panic!("key {number} does not sign"));
+}
+
+/// Bug: by default, a key began beside its old signer.
+#[tokio::test]
+async fn by_default_a_key_waits_only_if_it_was_live_without_an_approval() {
+    let world = World::new().await;
+    let [unused, copied, imported, own] = [0, 1, 2, 3];
+    let (past, future) = (epoch_now() - 5, epoch_now() + 100);
+    for (number, target) in [(unused, past), (copied, past), (imported, future - 1), (own, past)] {
+        world.remove(number);
+        world.add(number, attested(target));
+    }
+    let node = node().await;
+    node.view.lock().attesting.extend([copied, imported]);
+    let alpha = watching(&world, "alpha", &[&node], "").await;
+
+    for number in [copied, imported] {
+        assert_waits(&alpha, number, future).await;
+    }
+    wait_for_epochs(&node, 1).await;
+    for number in [unused, own] {
+        assert_eq!(status_of(&alpha, number, &vote(future)).await, 200, "key {number}");
+    }
+
+    // An approval explains the chain, also to a signer that was not asked.
+    node.view.lock().attesting.insert(own);
+    world.guard.freeze(id(own));
+    world.guard.unfreeze(id(own));
+    let beta = watching(&world, "beta", &[&node], "").await;
+    wait_for_epochs(&node, 2).await;
+    assert_eq!(status_of(&beta, own, &vote(future + 1)).await, 200);
+
+    // The copies stop while the node is behind.
+    node.view.lock().slots_behind = 8;
+    let asked = node.asked("syncing");
+    node.view.lock().attesting.clear();
+    eventually("more epochs", async || (node.asked("syncing") > asked + 8).then_some(())).await;
+    for number in [copied, imported] {
+        assert_waits(&alpha, number, future).await;
+    }
+    node.view.lock().slots_behind = 0;
+    for number in [copied, imported] {
+        wait_for_vote(&alpha, number, future).await;
+    }
+}
+
+/// Requests during the outage leave local watermarks too, so the restored history alone would hide a copy.
+#[tokio::test]
+async fn a_restored_key_waits_only_if_it_was_live_after_the_loss_of_its_cluster() {
+    for has_copy in [false, true] {
+        let world = World::new().await;
+        let (past, future) = (epoch_now() - 5, epoch_now() + 100);
+        world.remove(0);
+        world.add(0, attested(past - 1));
+        let node = node().await;
+        let alpha = watching(&world, "alpha", &[&node], "").await;
+        wait_for_vote(&alpha, 0, if has_copy { past } else { future }).await;
+        wait_for_epochs(&node, 1).await;
+        alpha.shutdown().await;
+
+        node.view.lock().attesting.insert(0);
+        world.replace_cluster(0..KEYS);
+        world.raise(0, attested(future));
+        let config = config_with(&world, "alpha", &[&node], "");
+        enroll_ethereum(&config, true).await.unwrap();
+        let alpha = start(&config).await;
+        wait_for_epochs(&node, 1).await;
+        assert_eq!(status_of(&alpha, 0, &vote(future + 1)).await, if has_copy { 412 } else { 200 });
+    }
+}
+
+/// Bug: a node that tracked no liveness ended the wait, and the doctor did not ask it.
+#[tokio::test]
+async fn a_node_without_liveness_is_reported_and_ends_no_wait() {
+    let world = World::new().await;
+    world.remove(0);
+    world.add(0, NOTHING);
+    let nodes = [node().await, node().await, node().await];
+    nodes.iter().for_each(|node| node.view.lock().attesting.extend([0, 6]));
+    nodes[0].view.lock().tracks_nothing = true;
+    nodes[1].view.lock().refused = vec![("liveness", 400)];
+
+    let alpha = watching(&world, "alpha", &[&nodes[0], &nodes[1]], "wait_epochs = 1").await;
+    wait_for_epochs(&nodes[0], 2).await;
+    assert_waits(&alpha, 0, 7).await;
+    let problem = async || world.guard.shared.inner().reports.get("alpha")?.witness_error.clone();
+    assert!(eventually("the problem", problem).await.contains("no beacon node"));
+
+    // This signer is not enrolled, as before a move.
+    let config = config_with(&world, "beta", &nodes.each_ref(), "");
+    let surroundings = Surroundings { ask_guard: true, ..Surroundings::default() };
+    eventually("the findings", async || {
+        let mut found = examine(&config, &surroundings).await;
+        found.retain(|finding| finding.check == "witness");
+        let has_remedy = found.iter().map(|it| it.message.contains("--beacon-liveness-tracking-enabled"));
+        let results = Vec::from_iter(found.iter().map(|it| it.severity).zip(has_remedy));
+        let expected = [(Severity::Warning, true), (Severity::Warning, true), (Severity::Good, false)];
+        if results == expected { Ok(()) } else { Err(format!("{found:?}")) }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -122,7 +242,9 @@ async fn only_an_attestation_without_an_approval_that_two_nodes_show_freezes_a_k
         node.view.lock().aggregating.insert(aggregator);
     }
     nodes[0].view.lock().attesting.insert(lied_about);
-    let _alpha = watching(&world, "alpha", &[&nodes[0], &nodes[1]], "on_foreign = 'freeze'").await;
+    // By default, the word of two nodes stops no key that may be in use.
+    nodes.iter().for_each(|node| node.view.lock().slashed = [approved].into());
+    let _alpha = watching(&world, "alpha", &[&nodes[0], &nodes[1]], "").await;
     // Only the guard cluster knows this, not the local watermark.
     world.raise(approved, attested(epoch_now() + 1000));
     let state = |number| world.guard.shared.inner().state.key(id(number)).unwrap().state.clone();
