@@ -1,5 +1,6 @@
 //! Three guard nodes, which get keys and signers while they run.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use interlock_testkit::cometbft::Rpc;
 use interlock_testkit::files::{ClusterFiles, Member, public_key_text, validator_key_file};
+use interlock_testkit::json;
 use interlock_testkit::process::{Process, ProcessSpec, RunError, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
@@ -103,6 +105,21 @@ impl Guard {
         let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, cluster_id, members, timing };
         guard.insist("cluster raise-rules --newest")?;
         Ok(guard)
+    }
+
+    /// Starts a cluster of one node in place of the lost one. `sources` are options of `interlock restore`.
+    pub(crate) fn restore(&mut self, backup: &Path, sources: &[&OsStr]) -> Outcome<()> {
+        let founders = &self.members[..1];
+        let data = self.files.home.join(format!("after-{}", self.cluster_id));
+        let config =
+            self.files.write_node(&founders[0], &data, founders, self.timing.section(PATIENT_NODE))?;
+
+        let mut restore = Command::new(&self.files.program);
+        restore.arg("restore").arg(backup).args(sources).arg("--config").arg(&config);
+        let restored = run_to_end(restore.args(["--reason", "test", "--yes", "--output", "json"]))?;
+        self.cluster_id = json::text(&serde_json::from_str(&restored)?, "/cluster_id")?.to_owned();
+        self.nodes = vec![self.files.node_spec(founders[0].id, &config).start()?];
+        Ok(())
     }
 
     /// Where the nodes serve their metrics.

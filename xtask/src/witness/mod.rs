@@ -4,6 +4,7 @@ mod cost;
 mod downtime;
 mod node_cost;
 mod runs;
+mod starts;
 mod trial;
 mod verdict;
 mod world;
@@ -28,7 +29,7 @@ pub(crate) struct Options {
 
 #[derive(Debug, clap::Subcommand)]
 enum Task {
-    /// Copies of keys, outages and jailing on a Cosmos SDK chain that slashes; one JSON line for each run and scenario
+    /// Copies of keys, starts, outages and jailing on a Cosmos SDK chain; one JSON line for each run and scenario
     Runs(runs::Options),
     /// Processor time, memory and traffic of the witness for many chains, and its load on a real node; one JSON line
     Cost(cost::Options),

@@ -29,7 +29,7 @@ const WAIT_BLOCKS: u64 = 3;
 const OUTAGE_BLOCKS: u64 = 3;
 /// Two nodes with one key differ when they propose, but not each time does a node get both votes. A run waits for this
 /// many proposals.
-const PROPOSALS_MAX: u64 = 20;
+pub(super) const PROPOSALS_MAX: u64 = 20;
 /// Longest time from a change on the chain to its report.
 const REPORT_BLOCKS: u64 = 15;
 
@@ -102,6 +102,7 @@ impl<'w> Trial<'w> {
             Scenario::CopyLater | Scenario::Control => self.start_copy(),
             Scenario::Uptime => self.outage_and_failovers(),
             Scenario::Downtime => self.lose_blocks(),
+            other => Err(format!("{other:?} is a scenario of `starts`").into()),
         }
     }
 
@@ -206,6 +207,7 @@ impl<'w> Trial<'w> {
             uptime: matches!(world.scenario, Scenario::Uptime | Scenario::Downtime)
                 .then(|| self.uptime(ended_at))
                 .transpose()?,
+            start: None,
         })
     }
 

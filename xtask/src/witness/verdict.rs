@@ -29,6 +29,22 @@ pub(super) struct Run {
     pub(super) jailed: Option<String>,
     pub(super) countdown: Option<Countdown>,
     pub(super) uptime: Option<Uptime>,
+    pub(super) start: Option<Start>,
+}
+
+/// What followed an unfreeze or a restore beside a copy.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Start {
+    /// The commits with a vote of the copy.
+    pub(super) copy_votes: usize,
+    /// The requests of the validator node that the signer refused while the copy ran.
+    pub(super) refusals: usize,
+    /// Those of them that name the wait. After a freeze, the others name that.
+    pub(super) refusals_by_wait: usize,
+    /// The signatures of the signer up to the last height of the copy.
+    pub(super) signed_beside: usize,
+    /// The blocks from the last height of the copy to the first signature above it.
+    pub(super) blocks_until_start: Option<u64>,
 }
 
 /// The blocks from the first one on, in the audit report and in the slashing module of the chain.
@@ -55,6 +71,8 @@ pub(super) struct Summary {
     blocks_until_stop: BTreeMap<u64, usize>,
     /// The same up to the block with the evidence.
     blocks_until_evidence: BTreeMap<u64, usize>,
+    /// The same from the stop of a copy to the first signature.
+    blocks_until_start: BTreeMap<u64, usize>,
     block_ms: Option<u128>,
     #[serde(skip)]
     pub(super) problems: Vec<String>,
@@ -105,6 +123,14 @@ impl Run {
                     "the report differs from the chain",
                 ),
             ],
+            Scenario::Unfreeze | Scenario::Restore => &[
+                (self.evidence.is_none(), "the validator was slashed"),
+                (self.start.is_some_and(|it| it.signed_beside == 0), "the key signed beside its copy"),
+                (self.start.is_some_and(|it| it.blocks_until_start.is_some()), "the key did not begin"),
+            ],
+            Scenario::UnfreezeControl | Scenario::RestoreControl => {
+                &[(self.evidence.is_some(), "the start beside a copy caused no evidence")]
+            }
         };
         checks.iter().find(|(holds, _)| !holds).map(|(_, problem)| *problem)
     }
@@ -128,6 +154,7 @@ pub(super) fn summarize(scenario: Scenario, runs: &[&Run], own_node_only: bool) 
         frozen: runs.iter().filter(|run| run.is_frozen).count(),
         blocks_until_stop: count(Run::blocks_until_stop),
         blocks_until_evidence: count(|run| Some(run.evidence?.saturating_sub(run.first_foreign?))),
+        blocks_until_start: count(|run| run.start?.blocks_until_start),
         block_ms: runs.iter().map(|run| run.block_ms).sum::<u128>().checked_div(runs.len() as u128),
         problems,
     }
@@ -152,6 +179,7 @@ mod tests {
             jailed: None,
             countdown: None,
             uptime: None,
+            start: None,
         }
     }
 

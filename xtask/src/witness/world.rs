@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use interlock_testkit::cometbft::Rpc;
-use interlock_testkit::stakechain::{Genesis, RELAYS, Settings, Signing, StakeChain};
+use interlock_testkit::stakechain::{Genesis, Node, RELAYS, Settings, Signing, StakeChain};
 
 use super::runs::{Options, Scenario};
 use super::trial::Trial;
@@ -16,7 +16,7 @@ use crate::guard::{Guard, Timing, require, wait};
 /// Longer than any run, so the chain's counter has every missed block.
 const LONG_WINDOW: u64 = 10_000;
 /// Evidence needs some blocks to reach a proposer.
-const EVIDENCE_BLOCKS: u64 = 5;
+pub(super) const EVIDENCE_BLOCKS: u64 = 5;
 
 pub(super) struct World<'a> {
     pub(super) options: &'a Options,
@@ -69,12 +69,7 @@ impl<'a> World<'a> {
         let guarded = RELAYS..RELAYS + runs;
         let mut trials =
             guarded.clone().map(|index| Trial::prepare(self, index)).collect::<Outcome<Vec<_>>>()?;
-        let mut others = Vec::new();
-        for (index, key) in self.genesis.keys.iter().enumerate().skip(guarded.end) {
-            let mut node = self.chain.node(&format!("plain-{index}"), Signing::KeyFile(key))?;
-            node.start()?;
-            others.push(node);
-        }
+        let _others = self.start_plain_validators(guarded.end)?;
         trials.iter_mut().try_for_each(Trial::start)?;
         trials.iter().try_for_each(Trial::wait_for_vote)?;
         let first_height = self.height()?;
@@ -83,6 +78,17 @@ impl<'a> World<'a> {
         let last_height = self.wait_for_blocks(EVIDENCE_BLOCKS)?;
         let block_ms = began.elapsed().as_millis() / u128::from(last_height - first_height);
         each(&mut trials, |trial| trial.finish(block_ms))
+    }
+
+    /// Starts all validators from this index on, with their key files.
+    pub(super) fn start_plain_validators(&self, first: usize) -> Outcome<Vec<Node>> {
+        let mut nodes = Vec::new();
+        for (index, key) in self.genesis.keys.iter().enumerate().skip(first) {
+            let mut node = self.chain.node(&format!("plain-{index}"), Signing::KeyFile(key))?;
+            node.start()?;
+            nodes.push(node);
+        }
+        Ok(nodes)
     }
 
     /// The node that the witness watches besides the validator node.
