@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use super::fleet_keys::{Key, Kind, append, host};
 use super::machines::Machines;
 
-const GUARDS: [&str; 3] = ["127.2.1.1", "127.2.2.1", "127.2.3.1"];
+pub(crate) const GUARDS: [&str; 3] = ["127.2.1.1", "127.2.2.1", "127.2.3.1"];
 const SPARE: &str = "127.2.4.1";
 /// All processes share one machine.
 const SIGNER_TIMING: &str =
@@ -66,6 +66,38 @@ fn json(machines: &Machines, command: &str) -> Value {
         .unwrap()
 }
 
+/// Installs guard nodes, and signers without keys. Returns the output of `interlock setup`.
+pub(crate) fn install_hosts(machines: &Machines, guards: &[&str], signers: &[u8]) -> Value {
+    let mut setup = "setup --dir cluster --longest-rtt-ms 500".to_owned();
+    for (id, guard) in (1..).zip(guards) {
+        fs::create_dir(machines.home(guard)).unwrap();
+        setup += &format!(" --guard {id}={guard}");
+    }
+    for &signer in signers {
+        fs::create_dir(machines.home(&host(signer))).unwrap();
+        setup += &format!(" --signer s{signer}={}", host(signer));
+    }
+    let created = json(machines, &setup);
+    let directory = machines.home("you").join("cluster");
+    for (id, guard) in (1..).zip(guards) {
+        append(&directory.join(format!("guard-{id}/node.toml")), NODE_TIMING);
+        run(
+            machines,
+            "you",
+            &format!("sed -i 's/0[.]0[.]0[.]0/{guard}/; /^http/d' cluster/guard-{id}/node.toml"),
+        );
+    }
+    signers
+        .iter()
+        .for_each(|signer| append(&directory.join(format!("signer-s{signer}/signer.toml")), SIGNER_TIMING));
+    run(
+        machines,
+        "you",
+        "sed -i '/^.listen/d; /^http/d' cluster/*/signer.toml; cp cluster/operator-ops/* .; sh cluster/install",
+    );
+    created
+}
+
 struct Fleet {
     keys: Vec<Key>,
     machines: Machines,
@@ -79,33 +111,7 @@ impl Fleet {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
 
-        let mut setup = "setup --dir cluster --longest-rtt-ms 500".to_owned();
-        for (id, guard) in (1..).zip(GUARDS) {
-            fs::create_dir(machines.home(guard)).unwrap();
-            setup += &format!(" --guard {id}={guard}");
-        }
-        for signer in 0..2 * size {
-            fs::create_dir(machines.home(&host(signer))).unwrap();
-            setup += &format!(" --signer s{signer}={}", host(signer));
-        }
-        let created = json(&machines, &setup);
-        let directory = machines.home("you").join("cluster");
-        for (id, guard) in (1..).zip(GUARDS) {
-            append(&directory.join(format!("guard-{id}/node.toml")), NODE_TIMING);
-            run(
-                &machines,
-                "you",
-                &format!("sed -i 's/0[.]0[.]0[.]0/{guard}/; /^http/d' cluster/guard-{id}/node.toml"),
-            );
-        }
-        (0..2 * size).for_each(|signer| {
-            append(&directory.join(format!("signer-s{signer}/signer.toml")), SIGNER_TIMING)
-        });
-        run(
-            &machines,
-            "you",
-            "sed -i '/^.listen/d; /^http/d' cluster/*/signer.toml; cp cluster/operator-ops/* .; sh cluster/install",
-        );
+        let created = install_hosts(&machines, &GUARDS, &Vec::from_iter(0..2 * size));
 
         let mut keys: Vec<_> = (0..size).map(|number| Key::new(&machines, number, number)).collect();
         for key in &mut keys {

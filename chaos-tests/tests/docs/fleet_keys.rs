@@ -225,8 +225,7 @@ impl Key {
     /// Returns its `[[key.node]]` section.
     async fn start_node(&mut self, signer: u8) -> String {
         let address = format!("tcp://{}", address(signer, 20_000 + u16::from(self.number)));
-        let listener = Listener::bind(&address.parse().unwrap()).await.unwrap();
-        let node = Arc::new(Mutex::new(ValidatorNode { listener, connection: None }));
+        let node = Arc::new(Mutex::new(ValidatorNode::listen(&address).await));
         self.nodes.push(Arc::clone(&node));
         tokio::spawn(async move {
             loop {
@@ -307,12 +306,16 @@ impl Key {
     }
 }
 
-struct ValidatorNode {
+pub(crate) struct ValidatorNode {
     listener: Listener,
     connection: Option<Connection>,
 }
 
 impl ValidatorNode {
+    pub(crate) async fn listen(address: &str) -> Self {
+        Self { listener: Listener::bind(&address.parse().unwrap()).await.unwrap(), connection: None }
+    }
+
     /// After a failure, the next call waits for a new connection.
     async fn call(&mut self, request: Message) -> Option<Message> {
         let mut connection = match self.connection.take() {
@@ -347,12 +350,15 @@ impl ValidatorNode {
             validator_address: vec![1; 20],
             ..Vote::default()
         };
+        self.sign(chain_id, vote).await.ok_or("the connection ended")?.map(drop)
+    }
+
+    /// The signed vote, or the refusal. `None`: the connection has ended.
+    pub(crate) async fn sign(&mut self, chain_id: String, vote: Vote) -> Option<Result<Vote, String>> {
         let request = SignVoteRequest { vote: Some(vote), chain_id, ..Default::default() };
-        match self.call(Message::SignVoteRequest(request)).await {
-            Some(Message::SignedVoteResponse(reply)) => {
-                reply.error.map_or(Ok(()), |error| Err(error.description))
-            }
-            _ => Err("the connection ended".to_owned()),
-        }
+        let Message::SignedVoteResponse(reply) = self.call(Message::SignVoteRequest(request)).await? else {
+            return None;
+        };
+        Some(reply.error.map_or(Ok(reply.vote), |error| Err(error.description)))
     }
 }

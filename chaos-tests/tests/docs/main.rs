@@ -12,6 +12,7 @@ mod fleet_keys;
 mod guide;
 mod machines;
 mod many_chains;
+mod misleading;
 mod own_signer;
 mod page;
 mod real_chain;

@@ -204,7 +204,7 @@ impl Rpc {
     }
 
     /// The `result` for a path, as JSON.
-    fn answer(&self, target: &str) -> Option<String> {
+    pub fn answer(&self, target: &str) -> Option<String> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let number = |name| query.split('&').find_map(|pair| pair.strip_prefix(name)?.parse::<usize>().ok());
         match path {

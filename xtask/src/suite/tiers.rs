@@ -43,6 +43,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs guide::", Tier::Ci, MACHINE),
     ("chaos-tests/docs three_machines::", Tier::Ci, MACHINE),
     ("chaos-tests/docs fleet::", Tier::Ci, CLUSTER),
+    ("chaos-tests/docs misleading::", Tier::Ci, CLUSTER),
     ("turmoil/seeds seeds_are_safe_and_live", Tier::Quick, BUSY),
     ("chaos/run no_promise_breaks_under_the_faults_of_smoke", Tier::Quick, CLUSTER),
     ("chaos/run ", Tier::Ci, MACHINE),
