@@ -187,6 +187,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
         Action::SetShare { .. } => Item::Other { what: "share set".to_owned() },
         Action::Announce { .. } => Item::Other { what: "work announced".to_owned() },
         Action::Fleet(_) => Item::Other { what: "fleet changed".to_owned() },
+        Action::SkipWait { .. } => Item::Other { what: "wait skipped".to_owned() },
         Action::SetTeam { .. } => Item::Other { what: "team set".to_owned() },
         Action::Witness { .. } => Item::Other { what: "witnessed".to_owned() },
         Action::SetAutomation { .. } | Action::SetMaintenance { .. } | Action::SetPrimary { .. } => {

@@ -6,6 +6,7 @@ use crate::control::{Control, ControlError, Note};
 use crate::fence::{remove_record, write_record};
 use crate::lock::{LockError, take_lock};
 use crate::machine::{Input, Mode};
+use crate::memory::StopMemory;
 use crate::message::{Plan, Target};
 use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
@@ -19,7 +20,7 @@ use interlock_proto::{ConversionError, Role};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -87,7 +88,8 @@ pub struct Agent {
     ended: Ended,
     channels: Channels,
     check_in: CheckIn,
-    _certificates: JoinSet<()>,
+    memory: StopMemory,
+    _background: JoinSet<()>,
     _lock: std::fs::File,
 }
 
@@ -107,6 +109,7 @@ impl Agent {
         let channels = Channels::new(&config.guards, &tls)?.following(Some(config.cluster_id), Some(members));
         let leader = LeaderClient::new(channels.clone());
         let key = find_key(config, &leader, &signer).await?;
+        let memory = StopMemory::open(leader.clone(), config.cluster_id, key, &config.state_dir).await?;
         let mut me = Holder { signer, incarnation: Incarnation([0; 16]) };
         getrandom::fill(&mut me.incarnation.0).map_err(AgentError::Random)?;
         let attempt = (timeline.renew_every / 2).clamp(ATTEMPT_MIN, ATTEMPT_MAX);
@@ -118,12 +121,14 @@ impl Agent {
             limit: timeline.renew_every.max(ATTEMPT_MIN * 2),
             ttl: timeline.ttl,
             too_short: Arc::default(),
+            is_active: watch::Sender::new(None),
         };
+        let mut background = JoinSet::new();
+        background.spawn(memory.clone().keep_saving(caller.is_active.subscribe()));
         let (notes, ended) = start_control(config, timeline, &me, caller)?;
-        let mut certificates = JoinSet::new();
         let check_in = CheckIn::of_service(&tls, &config.state_dir);
-        certificates.spawn(channels.clone().keep_checking_in(check_in.clone()));
-        Ok(Self { me, notes, ended, channels, check_in, _certificates: certificates, _lock: lock })
+        background.spawn(channels.clone().keep_checking_in(check_in.clone()));
+        Ok(Self { me, notes, ended, channels, check_in, memory, _background: background, _lock: lock })
     }
 
     pub fn holder(&self) -> &Holder {
@@ -148,6 +153,11 @@ impl Agent {
     /// Makes the validator passive, gives the lease back, and ends the agent.
     pub fn stop(&self) {
         let _ended = self.notes.send(Note::Input(Input::Stop));
+    }
+
+    /// Saves whether the key is stopped. Call it after the agent has ended.
+    pub async fn save_key_state(&self) {
+        self.memory.save_at_end().await;
     }
 
     /// Waits until the agent has ended. An error means that it did not end normally.

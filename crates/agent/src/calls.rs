@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 #[derive(Debug, Clone, Copy)]
@@ -34,6 +35,8 @@ pub(crate) struct Caller {
     /// The newest renewal of our own lease granted less time. With its settings, this host can never run the validator,
     /// so it never takes the lease again.
     pub(crate) too_short: Arc<AtomicBool>,
+    /// Whether the key is active, by the newest renewal.
+    pub(crate) is_active: watch::Sender<Option<bool>>,
 }
 
 /// Makes calls until the other side of the channel is closed.
@@ -80,6 +83,8 @@ impl Caller {
             .await;
         match outcome {
             RenewOutcome::Confirmed(renewed) => {
+                self.is_active
+                    .send_if_modified(|known| known.replace(renewed.active) != Some(renewed.active));
                 Input::Renewed { call, sent, seen: self.seen(&renewed, must_stop) }
             }
             RenewOutcome::Refused { message } | RenewOutcome::Unconfirmed { message } => {
@@ -139,6 +144,7 @@ mod tests {
             limit: PATIENCE,
             ttl,
             too_short: Arc::default(),
+            is_active: watch::Sender::new(None),
         };
         for (runs_for, lets_run) in [(None, false), (Some(ttl / 2), false), (Some(ttl), true)] {
             let renewed = Renewed {

@@ -19,6 +19,7 @@ mod guard_child;
 mod link;
 mod lock;
 pub mod machine;
+mod memory;
 mod message;
 mod moment;
 mod processes;

@@ -2,7 +2,7 @@
 //!
 //! Signers and operators send all their requests through this crate. It separates the three outcomes without an
 //! approval (refused, certainly not committed, unknown), and no later code mixes them. Keys and rules do not belong
-//! here. Its only file says where the guard nodes are.
+//! here. Its files say where the guard nodes are, and which keys they have stopped.
 //!
 //! # Compatibility
 //!
@@ -29,6 +29,8 @@ mod leader;
 mod lease;
 mod member_file;
 mod members;
+#[doc(hidden)]
+pub mod memory;
 mod old_cluster;
 mod operator;
 mod operator_audit;

@@ -64,6 +64,12 @@ impl OperatorClient {
         self.change(request, |mut rpc, request| async move { rpc.import_claim(request).await }).await
     }
 
+    /// Lets a key that starts sign without the wait of its witness.
+    pub async fn skip_wait(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
+        let request = state_request(key, version, reason);
+        self.change(request, |mut rpc, request| async move { rpc.skip_wait(request).await }).await
+    }
+
     /// Stops a key permanently.
     pub async fn retire(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
         let request = state_request(key, version, reason);

@@ -46,6 +46,9 @@ pub struct Announcement {
     /// `None`: it waits for its height.
     #[n(5)]
     pub began_ms: Option<u64>,
+    /// The work starts keys, as a restore does. So a key that has signed pages again.
+    #[cbor(n(6), skip_if = "core::ops::Not::not")]
+    pub ends_at_first_signature: bool,
 }
 
 /// What a command does with its announcement.
@@ -133,6 +136,17 @@ impl Announcements {
 
     pub fn of(&self, target: &Target) -> &[Announcement] {
         self.0.get(target).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Those that apply to a key which has signed since its start.
+    #[must_use]
+    pub fn after_first_signature(&self) -> Self {
+        let mut lists = self.0.clone();
+        lists.retain(|_, list| {
+            list.retain(|announcement| !announcement.ends_at_first_signature);
+            !list.is_empty()
+        });
+        Self(lists)
     }
 
     /// Whether an outage of this key is planned now. It is not while one of its `signers` should work.

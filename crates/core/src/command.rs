@@ -304,6 +304,15 @@ pub enum Action {
         #[n(2)]
         reason: Reason,
     },
+    /// Lets a key that starts sign without the wait of its witness (R37).
+    #[n(27)]
+    SkipWait {
+        /// The record version that the sender saw.
+        #[n(0)]
+        expected_version: u64,
+        #[n(1)]
+        reason: Reason,
+    },
 }
 
 fn is_empty<T>(list: &&Vec<T>) -> bool {
@@ -350,6 +359,7 @@ impl Action {
             | Self::Announce { .. }
             | Self::Fleet(_)
             | Self::SetTeam { .. }
+            | Self::SkipWait { .. }
             | Self::Remove { .. }
             | Self::Report { .. }
             | Self::DiscardJump { .. }

@@ -55,6 +55,7 @@ pub(crate) fn record() -> KeyRecord {
         explained_height: None,
         freeze_note: None,
         team_name: None,
+        wait_skipped_version: None,
         primary: None,
     }
 }

@@ -378,6 +378,9 @@ pub struct KeyRecord {
     /// Set if the key has passed to another team. Ask [`Self::name_for_teams`]. No rule reads this.
     #[n(21)]
     pub team_name: Option<Box<KeyName>>,
+    /// The version with which an operator has skipped the wait of a start. Ask [`Self::skips_wait`].
+    #[n(22)]
+    pub wait_skipped_version: Option<u64>,
 }
 
 /// See [`KeyRecord::primary`].
@@ -424,6 +427,11 @@ impl KeyRecord {
     /// The name that the patterns of a limited certificate must match.
     pub fn name_for_teams(&self) -> &str {
         self.team_name.as_deref().unwrap_or(&self.name).as_str()
+    }
+
+    /// Whether its witnesses must not wait. Each later change ends that, so a skip never applies to the next start.
+    pub fn skips_wait(&self) -> bool {
+        self.wait_skipped_version == Some(self.version)
     }
 
     /// Whether the key was added to this cluster, and still waits for its first holder.

@@ -236,6 +236,21 @@ pub(crate) fn set_team(
     Ok(Verdict::Changed { version: record.version })
 }
 
+/// A stopped key has no wait yet, and a key that has signed has none any more.
+pub(crate) fn skip_wait(record: &mut KeyRecord, expected: u64) -> Result<Verdict, Denial> {
+    if record.state != KeyState::Active {
+        return Err(Denial::StateUnfit { state: record.state.clone() });
+    }
+    if !record.is_starting || record.skips_wait() {
+        return Ok(already_done(record));
+    }
+    check_version(record, expected)?;
+
+    record.version = record.version.saturating_add(1);
+    record.wait_skipped_version = Some(record.version);
+    Ok(Verdict::Changed { version: record.version })
+}
+
 /// Naming the same primary again ends its suspension.
 pub(crate) fn set_primary(
     record: &mut KeyRecord,

@@ -233,6 +233,25 @@ fn no_claim_reaches_a_height_that_no_chain_has() {
 }
 
 #[test]
+fn a_skip_applies_only_to_the_present_start() {
+    let mut record = record_with_window();
+    record.is_starting = false;
+    assert!(matches!(skip_wait(&mut record, 7), Ok(Verdict::AlreadyDone { version: 7, .. })));
+
+    record.is_starting = true;
+    assert_eq!(skip_wait(&mut record, 6), Err(Denial::VersionMoved { current: 7, expected: 6 }));
+    assert!(!record.skips_wait());
+    assert_eq!(skip_wait(&mut record, 7), Ok(Verdict::Changed { version: 8 }));
+    assert!(record.skips_wait());
+    assert!(matches!(skip_wait(&mut record, 7), Ok(Verdict::AlreadyDone { version: 8, .. })));
+
+    freeze(&mut record, 8, &"moved".parse().unwrap(), &None).unwrap();
+    assert!(matches!(skip_wait(&mut record, 9), Err(Denial::StateUnfit { .. })));
+    unfreeze(&mut record, 9).unwrap();
+    assert!(!record.skips_wait());
+}
+
+#[test]
 fn a_key_passes_to_another_team_and_back_and_keeps_its_lease() {
     let before = record_with_window();
     let (mut record, other) = (before.clone(), "other-team".parse().unwrap());

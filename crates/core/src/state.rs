@@ -5,7 +5,7 @@
 use crate::audit::AuditChain;
 use crate::book::{Book, RULES_NEWEST, Sources};
 use crate::command::{Action, Command};
-use crate::events::{Recorded, Stamp, TrailHead, TrailView};
+use crate::events::{AlarmRecord, Recorded, Stamp, TrailHead, TrailView};
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
 use crate::intent::Position;
 use crate::key::{KeyRecord, Protocol};
@@ -71,7 +71,7 @@ impl State {
     /// If it is the same cluster.
     pub fn restored(&self, cluster: ClusterId, reason: &Reason, sources: Sources) -> Self {
         let book = self.book.restored(cluster, reason, sources);
-        let trail = Some(Box::new(self.trail.clone().unwrap_or_default().restored(reason)));
+        let trail = Some(Box::new(self.trail.clone().unwrap_or_default().restored(self.cluster(), reason)));
 
         // The audit chain starts with a digest of the state. So replicas that were restored from different backups
         // differ from the first command on.
@@ -79,6 +79,14 @@ impl State {
         let mut restored = Self { book, applied: None, chain: AuditChain::start(), trail, progress };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored
+    }
+
+    /// This state with alarms that no leader could log. For restores, which end them.
+    #[must_use]
+    pub fn with_alarms(mut self, alarms: impl IntoIterator<Item = AlarmRecord>) -> Self {
+        let alarms = alarms.into_iter().map(|alarm| (alarm.id.clone(), alarm));
+        self.trail.get_or_insert_default().alarms.extend(alarms);
+        self
     }
 
     /// This state as if its rules had been raised, without an entry in the log. For restores and tests.

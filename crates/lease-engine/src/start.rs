@@ -1,9 +1,10 @@
 //! Starts the keys of a process: their sessions with the guard nodes, their drains, and the disk probe.
 
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
-use crate::memory::{Duty, KeyMemory, MemoryFile};
+use crate::memory::{KeyMemory, MemoryFile};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
 use crate::timing::{Timing, Undecided};
+use interlock_client::memory::Duty;
 use interlock_client::{
     GuardClient, KeyView, LeaderClient, SessionIdentity, SessionSettings, Sessions, Window,
 };

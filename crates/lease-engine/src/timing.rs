@@ -42,8 +42,10 @@ pub struct Timing {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Undecided {
-    /// Refuse immediately. The vote is lost, and the node continues with its chain.
+    /// As `AskAgain` if the witness shows that the key has a third of the voting power. Otherwise, as `Refuse`.
     #[default]
+    Automatic,
+    /// Refuse immediately. The vote is lost, and the node continues with its chain.
     Refuse,
     /// Send no answer, and hold the request while the node waits. The node then asks again, 50 times in all. Its
     /// consensus stands still meanwhile. Use this if the chain stands still without the vote of this key, because a

@@ -20,6 +20,7 @@ mod test_services;
 mod web;
 
 pub use alarms::health::certificate as certificate_to_renew;
+pub use alarms::leaderless::alarms_of_lost_cluster;
 pub use alarms::webhook::{TestWebhookError, test_webhook};
 pub use common::audit_wire::{
     audit_record_to_wire, describe_event, stored_record_from_wire, stored_record_to_wire,

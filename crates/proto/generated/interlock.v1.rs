@@ -277,6 +277,9 @@ pub struct Key {
     /// The name that the patterns of certificates match, if it is not the key's own.
     #[prost(string, optional, tag = "63")]
     pub team_name: ::core::option::Option<::prost::alloc::string::String>,
+    /// An operator lets the key start without the wait of its witness.
+    #[prost(bool, tag = "64")]
+    pub skips_wait: bool,
 }
 /// What the leader plans for a lease. The texts are for people.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1779,6 +1782,9 @@ pub struct WitnessResponse {
     /// For a ChainReport: the key may have signed up to this height, as far as the cluster knows.
     #[prost(uint64, tag = "8")]
     pub reach_height: u64,
+    /// For a ChainReport: as in Key.
+    #[prost(bool, tag = "9")]
+    pub skips_wait: bool,
 }
 /// No signer may sign a vote or a proposal, because a validator node has the key in its own file.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3830,6 +3836,9 @@ pub struct AnnounceRequest {
     /// At most 160 bytes.
     #[prost(string, tag = "7")]
     pub reason: ::prost::alloc::string::String,
+    /// It covers a key only until its first signature after it was added, unfrozen or restored. Needs rule version 10.
+    #[prost(bool, tag = "8")]
+    pub ends_at_first_signature: bool,
     /// Required.
     #[prost(oneof = "announce_request::Subject", tags = "1, 2, 3")]
     pub subject: ::core::option::Option<announce_request::Subject>,
@@ -4381,6 +4390,28 @@ pub mod operator_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("interlock.v1.Operator", "UnfreezeKey"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets an active key that starts sign without the wait of its witness. Needs rule version 10.
+        pub async fn skip_wait(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FreezeKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/SkipWait",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "SkipWait"));
             self.inner.unary(req, path, codec).await
         }
         /// The same for many keys, each for itself. Asking again is harmless.
@@ -5084,6 +5115,11 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::FreezeKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
+        /// Lets an active key that starts sign without the wait of its witness. Needs rule version 10.
+        async fn skip_wait(
+            &self,
+            request: tonic::Request<super::FreezeKeyRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
         /// The same for many keys, each for itself. Asking again is harmless.
         async fn freeze_keys(
             &self,
@@ -5668,6 +5704,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UnfreezeKeySvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/SkipWait" => {
+                    #[allow(non_camel_case_types)]
+                    struct SkipWaitSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::FreezeKeyRequest>
+                    for SkipWaitSvc<T> {
+                        type Response = super::ChangeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FreezeKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::skip_wait(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SkipWaitSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -177,6 +177,7 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
         unconfirmed_jump: None,
         shared: record.policy.shared,
         starting: record.is_starting,
+        skips_wait: record.skips_wait(),
         testnet_run: record.chain.testnet_run().map_or(0, u32::from),
         also_frozen: match &record.state {
             KeyState::Quarantined { frozen, .. } => frozen.as_ref().map(ToString::to_string),

@@ -176,11 +176,8 @@ impl Follower {
         while heads.changed().await.is_ok() {
             let head = *heads.borrow_and_update();
             let due = progress.begin_round(head, turns);
-            let Some(head) = head else {
-                self.end_look(0, Instant::now());
-                continue;
-            };
-            let mut shown_height = head.height;
+            let Some(head) = head else { continue };
+            let mut is_read = true;
             let most = if self.node.was_limited(LIMIT_LASTS) { 5 * COMMITS_AT_ONCE } else { COMMITS_AT_ONCE };
             for _ in 0..due.min(most) {
                 let Some((height, errors)) = progress.open.pop_last() else { break };
@@ -189,14 +186,17 @@ impl Follower {
                 if read.is_err() {
                     let errors = errors + u8::from(!self.node.was_limited(Duration::ZERO));
                     progress.open.extend((errors < ATTEMPTS).then_some((height, errors)));
-                    shown_height = 0;
+                    is_read = false;
                     break;
                 }
             }
             if self.notes.borrow().needs_blocks() {
                 self.read_power(&mut progress).await;
             }
-            self.end_look(shown_height, head.asked_at);
+            if is_read {
+                // Only a key that starts waits for this.
+                self.notes.send_if_modified(|notes| notes.end_look(self.index, head.height));
+            }
             if let Err(problem) = self.read_downtime(&mut progress).await {
                 tracing::debug!(key = %self.subject.name, "cannot read the distance to jail: {problem}");
             }
@@ -206,17 +206,11 @@ impl Follower {
         }
     }
 
-    /// Only a key that starts waits for this.
-    fn end_look(&self, height: u64, began_at: Instant) {
-        self.notes.send_if_modified(|notes| notes.end_look(self.index, height, began_at));
-    }
-
     async fn read_power(&self, progress: &mut Progress) {
-        let power = self.node.voting_power(None, self.subject.address).await.ok();
-        if power.is_some() {
-            progress.power_at = Some(Instant::now() + LIMITS_EVERY);
-        }
-        let is_essential = power.map(|(own, all)| own > 0 && own.saturating_mul(3) >= all);
+        // After one failed request, the signer must not refuse a vote that its chain needs.
+        let Ok((own, all)) = self.node.voting_power(None, self.subject.address).await else { return };
+        progress.power_at = Some(Instant::now() + LIMITS_EVERY);
+        let is_essential = Some(own > 0 && own.saturating_mul(3) >= all);
         self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
     }
 

@@ -2,7 +2,7 @@
 
 use crate::gaps::GapCursor;
 use crate::hold::Hold;
-use crate::start::{FirstRequest, Sight, Start, StartWait};
+use crate::start::{Sight, Start, StartWait};
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
 use interlock_proto::v1::{self, BlockOutcome, Standing};
@@ -64,8 +64,8 @@ pub(crate) struct NodeNotes {
     /// It validates with the key, but no signer can have given it that key.
     has_key_file: bool,
     cursor: GapCursor,
-    /// The height of the last status whose commits were read, and when it was asked for.
-    look: Option<(u64, Instant)>,
+    /// The height of the last status whose commits were read.
+    read_height: Option<u64>,
 }
 
 /// The best that a node has shown about a height.
@@ -113,7 +113,7 @@ impl Notes {
             has_key_file: false,
             is_unexplained: false,
             cursor: GapCursor::default(),
-            look: None,
+            read_height: None,
         };
         Self {
             nodes: vec![node; nodes],
@@ -364,13 +364,13 @@ impl Notes {
     }
 
     /// Notes a request of a validator node while the key is active.
-    pub fn add_request(&mut self, height: u64, at: Instant) {
-        self.wait.first_request.get_or_insert(FirstRequest { height, at });
+    pub fn add_request(&mut self, height: u64) {
+        self.wait.first_asked_height.get_or_insert(height);
     }
 
-    /// A node was read up to `height`, which is zero after an error. Returns whether a request may wait for that.
-    pub(crate) fn end_look(&mut self, node: usize, height: u64, began_at: Instant) -> bool {
-        self.nodes[node].look = Some((height, began_at));
+    /// A node was read up to `height`. Returns whether a request may wait for that.
+    pub(crate) fn end_look(&mut self, node: usize, height: u64) -> bool {
+        self.nodes[node].read_height = Some(height);
         self.wait.is_looking()
     }
 
@@ -393,12 +393,21 @@ impl Notes {
         self.wait.decide(self.asked_height, &sight)
     }
 
-    /// Whether one node was read up to the first request, or each has had its chance since.
+    /// Whether one node was read up to the first request. A failed request is no look.
     fn has_looked(&self) -> bool {
-        let Some(request) = self.wait.first_request else { return true };
-        let mut looks = self.nodes.iter().map(|node| node.look);
-        looks.clone().flatten().any(|(height, _)| height.saturating_add(1) >= request.height)
-            || looks.all(|look| look.is_some_and(|(_, began_at)| began_at >= request.at))
+        let Some(asked) = self.wait.first_asked_height else { return true };
+        let mut heights = self.nodes.iter().filter_map(|node| node.read_height);
+        self.nodes.is_empty() || heights.any(|height| height.saturating_add(1) >= asked)
+    }
+
+    /// Whether a node says that the chain cannot make a block without the key.
+    pub fn is_essential(&self) -> bool {
+        self.nodes.iter().any(|node| node.is_essential == Some(true))
+    }
+
+    /// Whether the witness would see a copy while the validator nodes wait for their signer.
+    pub fn reads_far_node(&self) -> bool {
+        self.nodes.iter().any(|node| node.is_far && node.present().is_ok())
     }
 
     /// Lets requests through until the key is stopped again.

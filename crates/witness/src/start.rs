@@ -6,7 +6,6 @@
 use crate::reader::QUIET_BLOCKS;
 use interlock_proto::v1;
 use std::collections::BTreeSet;
-use tokio::time::Instant;
 
 /// While a node asks for one height, the newest final commit is this far below it.
 const FINAL_BELOW_ASKED: u64 = 2;
@@ -25,7 +24,7 @@ pub enum Start {
 
 /// What the watched nodes show together.
 pub(crate) struct Sight {
-    /// The nodes were read up to the first request, or have failed since.
+    /// A node was read up to the first request.
     pub(crate) has_looked: bool,
     /// No node that answers has a recent block.
     pub(crate) stands_still: bool,
@@ -33,13 +32,6 @@ pub(crate) struct Sight {
     pub(crate) is_essential: Option<bool>,
     /// Why no node can be read.
     pub(crate) blindness: Option<String>,
-}
-
-/// The first request since the key may sign.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct FirstRequest {
-    pub(crate) height: u64,
-    pub(crate) at: Instant,
 }
 
 #[derive(Debug, Default)]
@@ -58,9 +50,12 @@ pub(crate) struct StartWait {
     pub(crate) is_starting: Option<bool>,
     /// A request was let through. With `wait_blocks`, the key's own signatures would start the wait again.
     has_begun: bool,
-    pub(crate) first_request: Option<FirstRequest>,
+    /// Of the first request since the key may sign.
+    pub(crate) first_asked_height: Option<u64>,
     /// A request has waited in vain for the nodes.
     pub(crate) has_look_ended: bool,
+    /// An operator has skipped the wait of this start.
+    is_skipped: bool,
 }
 
 impl StartWait {
@@ -85,14 +80,20 @@ impl StartWait {
     }
 
     pub(crate) fn follow(&mut self, answer: &v1::WitnessResponse) {
-        self.is_starting = Some(answer.starting);
-        self.reach_height = answer.reach_height;
+        let was_answered = self.is_starting.replace(answer.starting).is_some();
+        // An import can cover the votes since the first request.
+        if std::mem::replace(&mut self.reach_height, answer.reach_height) < answer.reach_height
+            && was_answered
+        {
+            self.first_asked_height = None;
+        }
+        self.is_skipped = answer.skips_wait;
         if answer.starting && answer.active {
             return;
         }
 
         self.has_begun = false;
-        self.first_request = None;
+        self.first_asked_height = None;
         self.has_look_ended = false;
         if self.wait_blocks.is_some() {
             self.quiet.clear();
@@ -104,7 +105,7 @@ impl StartWait {
     }
 
     pub(crate) fn is_looking(&self) -> bool {
-        self.may_start() && !self.has_begun
+        self.may_start() && !self.has_begun && !self.is_skipped
     }
 
     fn may_start(&self) -> bool {
@@ -120,15 +121,17 @@ impl StartWait {
         self.wait_blocks.unwrap_or(QUIET_BLOCKS as usize)
     }
 
-    /// The chain has a vote above all that the guard cluster knows.
+    /// The chain has a vote that no signing history explains. The floor of a restore can be above the chain, so it
+    /// explains no vote that came after the first request.
     fn has_copy(&self) -> bool {
-        self.signed_height > self.approved_height.max(self.reach_height)
+        let explained = self.reach_height.min(self.first_asked_height.unwrap_or(u64::MAX));
+        self.signed_height > self.approved_height.max(explained)
     }
 
     /// `asked_height` is that of the newest request.
     pub(crate) fn decide(&self, asked_height: u64, sight: &Sight) -> Start {
         // Only this signer knows of that vote, so the approval rules would allow another one at its height.
-        let is_at_copy = self.first_request.is_some() && asked_height <= self.signed_height;
+        let is_at_copy = self.first_asked_height.is_some() && asked_height <= self.signed_height;
         if self.may_start() && self.is_starting.is_some() && self.has_copy() && is_at_copy {
             return Start::Later(self.text());
         }
@@ -136,7 +139,9 @@ impl StartWait {
         if !self.is_looking() {
             return Start::Now;
         }
-        if !sight.has_looked && !self.has_look_ended {
+        // A node that lags will show the present soon. One that fails or is stuck may never do that.
+        let is_lagging = sight.blindness.is_none() && !sight.stands_still && sight.is_essential != Some(true);
+        if !sight.has_looked && (is_lagging || !self.has_look_ended) {
             return Start::Undecided("waits for a first look at the chain".to_owned());
         }
         if !self.needs_blocks() {
@@ -147,8 +152,7 @@ impl StartWait {
 
     fn wait(&self, sight: &Sight) -> Start {
         let is_quiet = self.quiet.len() >= self.blocks_needed();
-        let present =
-            self.first_request.map_or(0, |request| request.height.saturating_sub(FINAL_BELOW_ASKED));
+        let present = self.first_asked_height.unwrap_or(0).saturating_sub(FINAL_BELOW_ASKED);
         if is_quiet && self.quiet.last() >= Some(&present) {
             return Start::Now;
         }
@@ -216,7 +220,7 @@ mod tests {
         }
 
         fn ask(&mut self, height: u64, sight: &Sight) -> Start {
-            self.first_request.get_or_insert(FirstRequest { height, at: Instant::now() });
+            self.first_asked_height.get_or_insert(height);
             self.decide(height, sight)
         }
     }
@@ -254,12 +258,37 @@ mod tests {
     fn by_default_only_a_vote_without_an_approval_costs_a_block() {
         let mut wait = unfrozen(None);
         wait.read(APPROVED, true);
-        let blind = Sight { has_looked: false, ..sight(false, false) };
+        let lagging = Sight { has_looked: false, ..sight(false, false) };
+        let blind = Sight { has_looked: false, blindness: Some("down".to_owned()), ..sight(false, false) };
         assert!(matches!(wait.ask(APPROVED + 1, &blind), Start::Undecided(_)));
         assert_eq!(wait.ask(APPROVED + 1, &sight(false, false)), Start::Now);
 
         wait.has_look_ended = true;
         assert_eq!(wait.ask(APPROVED + 1, &blind), Start::Now);
+        assert!(
+            matches!(wait.ask(APPROVED + 1, &lagging), Start::Undecided(_)),
+            "its next block may show a copy"
+        );
+    }
+
+    #[test]
+    fn a_skip_ends_each_wait_but_allows_no_height_of_a_copy() {
+        for wait_blocks in [None, Some(3)] {
+            let mut wait = unfrozen(wait_blocks);
+            wait.read(120, true);
+            assert!(matches!(wait.ask(121, &sight(false, false)), Start::Later(_)));
+
+            let (active, starting, reach_height) = (true, true, APPROVED);
+            wait.follow(&v1::WitnessResponse {
+                active,
+                starting,
+                reach_height,
+                skips_wait: true,
+                ..Default::default()
+            });
+            assert_eq!(wait.ask(121, &sight(false, false)), Start::Now);
+            assert!(matches!(wait.ask(120, &sight(false, false)), Start::Later(_)));
+        }
     }
 
     #[test]
@@ -274,6 +303,17 @@ mod tests {
         wait.reach_height = 120;
         assert_eq!(wait.ask(121, &sight(false, true)), Start::Now);
         assert_eq!(wait.ask(121, &sight(true, false)), Start::Now);
+    }
+
+    #[test]
+    fn a_key_that_its_chain_needs_does_not_begin_beside_a_copy_below_its_floor() {
+        let mut wait = unfrozen(None);
+        wait.reach_height = 130;
+        for asked in 110..=131 {
+            wait.read(asked - 1, true);
+            let start = wait.ask(asked, &sight(true, false));
+            assert!(start != Start::Now || asked <= wait.reach_height, "{asked}");
+        }
     }
 
     /// A validator node that restarts can ask for an old height.

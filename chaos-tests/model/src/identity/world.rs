@@ -105,6 +105,7 @@ impl IdentitySetting {
             explained_height: None,
             freeze_note: None,
             team_name: None,
+            wait_skipped_version: None,
             primary: None,
         }
     }

@@ -105,6 +105,7 @@ pub(crate) async fn run(args: &AnnounceArgs) -> Result<(), CliError> {
             change: Some(change),
             height: args.at_height,
             reason: text.clone(),
+            ends_at_first_signature: false,
         };
         let already = client.announce(request).await?.already;
         output::note(&match (args.end, already) {

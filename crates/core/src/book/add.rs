@@ -110,6 +110,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         explained_height: None,
         freeze_note: None,
         team_name: None,
+        wait_skipped_version: None,
         primary: None,
     }
 }

@@ -236,6 +236,7 @@ fn change(
         Action::SetTeam { expected_version, team_name, reason: _ } => {
             operator::set_team(record, *expected_version, team_name)
         }
+        Action::SkipWait { expected_version, reason: _ } => operator::skip_wait(record, *expected_version),
         Action::ExplainHeight { height } => Ok(outage::explain(record, *height)),
         Action::SetShare { signer, share } => split::set_share(record, signer, *share),
         Action::Witness { signer, seen: _ } => witness::accept(record, signer),

@@ -146,8 +146,6 @@ impl Book {
             record.end_window_and_lease();
             record.holder = None;
             record.epoch = first_epoch;
-            // What was approved since the backup is not known.
-            record.unused = None;
             record.old_history = None;
             record.version = record.version.saturating_add(1);
             record.state = match &record.state {

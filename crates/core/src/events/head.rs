@@ -7,7 +7,9 @@ use super::{
 };
 use crate::fleet::FleetChange;
 use crate::witness::Standing;
-use crate::{Action, AuditChain, Book, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict};
+use crate::{
+    Action, AuditChain, Book, ClusterId, Command, Grounds, Intent, KeyId, LogPosition, Reason, Rule, Verdict,
+};
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -56,6 +58,9 @@ pub struct TrailHead {
     /// A flood of races must hide no double sign of another key.
     #[n(10)]
     races: Option<Quota>,
+    /// The cluster by which pagers know the incidents. `None`: this one.
+    #[n(11)]
+    pub paging_cluster: Option<ClusterId>,
 }
 
 /// What one log entry has added to the trail.
@@ -266,11 +271,17 @@ impl TrailHead {
         is_event.then(|| Fact::Alarm(Box::new(alarm.clone())))
     }
 
-    /// The head for a restored cluster. Receivers know alarms by their cluster, so none is carried over.
-    pub(crate) fn restored(mut self, reason: &Reason) -> Self {
+    /// The head for the cluster that continues `old`. Each alarm ends, and the new leader sends that end. A problem
+    /// that remains begins a new alarm.
+    pub(crate) fn restored(mut self, old: ClusterId, reason: &Reason) -> Self {
         self.outline.inherited = self.outline.open.end.number;
         self.outline.log_indexes = 0..0;
-        Self { alarms: BTreeMap::new(), restore: Some(reason.clone()), ..self }
+        self.paging_cluster.get_or_insert(old);
+        for alarm in self.alarms.values_mut() {
+            // A receiver may have got the start, although the saved state does not say so yet.
+            (alarm.is_open, alarm.is_delivered) = (false, true);
+        }
+        Self { restore: Some(reason.clone()), ..self }
     }
 
     pub(crate) fn view(&self, book: &Book, newest_record: Option<(LogPosition, AuditChain)>) -> TrailView {

@@ -41,7 +41,8 @@ pub(crate) fn check_known(action: &Action, current: u32) -> Result<(), Denial> {
 fn first_version_of(action: &Action) -> u32 {
     match action {
         _ if action.has_types() => 10,
-        Action::Fleet(_) | Action::SetTeam { .. } => 10,
+        Action::Fleet(_) | Action::SetTeam { .. } | Action::SkipWait { .. } => 10,
+        Action::Announce { announcement, .. } if announcement.ends_at_first_signature => 10,
         Action::AddKey(add) => first_version_of_add(add),
         Action::SetPolicy { policy, .. } => first_version_of_policy(*policy),
         Action::SetAutomation { .. } | Action::Handover { grounds: Some(_), .. } => 3,

@@ -8,7 +8,15 @@ use interlock_core::{Action, ClusterId, Command, KeyId, Rule, State, Verdict};
 /// It lasts 100 ms.
 fn work(target: Target, title: &str, at_ms: u64) -> Announcement {
     let title = reason(title);
-    Announcement { target, title, announced_ms: at_ms, duration_ms: 100, height: None, began_ms: Some(at_ms) }
+    Announcement {
+        target,
+        title,
+        announced_ms: at_ms,
+        duration_ms: 100,
+        height: None,
+        began_ms: Some(at_ms),
+        ends_at_first_signature: false,
+    }
 }
 
 fn halt() -> Announcement {
@@ -41,6 +49,23 @@ fn an_announcement_needs_its_cluster_and_rule_version_9() {
         under_rules(9).apply(&Command { cluster: ClusterId([9; 16]), ..add }).rule(),
         Rule::ClusterMatches
     );
+}
+
+#[test]
+fn the_announcement_of_a_restore_ends_at_the_first_signature_and_others_stay() {
+    let restore = Announcement { ends_at_first_signature: true, ..work(Target::All, "restore", 0) };
+    let mut machine = under_rules(10);
+    let covers = |machine: &Machine| {
+        let rest = machine.state.book().announcements().after_first_signature();
+        [covers_key(machine, 50), rest.covers_key(key_id(0), &[signer(0)], 50), !rest.is_empty()]
+    };
+    assert!(changes(&mut machine, &restore, Step::Add));
+    assert_eq!(covers(&machine), [true, false, false]);
+    assert!(changes(&mut machine, &work(Target::All, "upgrade", 0), Step::Add));
+    assert_eq!(covers(&machine), [true; 3]);
+
+    let is_denied = under_rules(9).apply(&command(&restore, Step::Add)).is_denied();
+    assert!(is_denied, "release 0.4.0 would lose the field");
 }
 
 #[test]

@@ -164,6 +164,7 @@ impl World {
             explained_height: None,
             freeze_note: None,
             team_name: None,
+            wait_skipped_version: None,
             primary: None,
         };
         Self {

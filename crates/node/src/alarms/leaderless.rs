@@ -4,13 +4,28 @@ use crate::common::wall_clock::unix_ms;
 use crate::consensus::cluster::Cluster;
 use crate::consensus::proposer::{ProposeError, Proposer};
 use interlock_core::events::{AlarmRecord, Note};
-use interlock_health::incident::Alarm;
+use interlock_health::incident::{Alarm, AlarmId};
 use interlock_health::{Kind, Problem, Subject};
 use interlock_proto::millis;
+use interlock_store::Roster;
 use std::time::Instant;
 
 /// An election takes less.
 const RECORDED_FROM_MS: u64 = 5_000;
+
+/// What a guard node sends while it reaches no leader. No log has this alarm.
+pub(super) fn alarm_of(node: u64, raised_at_ms: Option<u64>) -> (AlarmId, Alarm) {
+    let text = "it reaches no leader: if the other guard nodes have none either, no key signs";
+    let subject = Subject::Node(node);
+    ((subject.id(), Kind::NoLeader), Alarm::of(&Problem::of(Kind::NoLeader, &subject, text), raised_at_ms))
+}
+
+/// The alarms that these guard nodes may have sent after they lost their majority. A single node sends none.
+pub fn alarms_of_lost_cluster(roster: &Roster) -> Vec<AlarmRecord> {
+    let members = roster.members.iter().filter(|members| members.len() > 1).flatten();
+    let alarms = members.map(|member| alarm_of(member.id, None));
+    alarms.map(|(id, alarm)| alarm.to_record(id)).collect()
+}
 
 /// When the cluster last had a leader, as far as this node knows.
 pub(super) struct LastLeader {

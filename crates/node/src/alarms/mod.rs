@@ -6,7 +6,7 @@
 pub(crate) mod announcements;
 pub(crate) mod health;
 mod incidents;
-mod leaderless;
+pub(crate) mod leaderless;
 mod recorder;
 pub(crate) mod webhook;
 

@@ -148,6 +148,7 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
             Step::End => format!("end the announced {announcement} ({reason})"),
         },
         Action::Fleet(change) => change.to_string(),
+        Action::SkipWait { reason, .. } => format!("skip the wait for a copy ({reason})"),
         Action::SetTeam { team_name, reason, .. } => format!("pass to the team of {team_name} ({reason})"),
         Action::RaiseRules { rules, .. } => format!("raise rule version to {rules}"),
     };

@@ -68,6 +68,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         explained_height: None,
         freeze_note: None,
         team_name: None,
+        wait_skipped_version: None,
         primary: None,
     }
 }

@@ -88,6 +88,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/SetSigners                                 o
     interlock.v1.Operator/SetTeam                                    o
     interlock.v1.Operator/ShowKey                                    ov
+    interlock.v1.Operator/SkipWait                                   o
     interlock.v1.Operator/TestWebhook                                o
     interlock.v1.Operator/UnfreezeKey                                o
     interlock.v1.Operator/UnfreezeKeys                               o

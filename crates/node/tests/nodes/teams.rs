@@ -183,6 +183,7 @@ async fn about_key(channel: Channel, method: &str, first: &Key, key: &Key) -> Op
         "SetPrimary" => text(rpc.set_primary(request!(SetPrimaryRequest { key_id })).await),
         "SetSigners" => text(rpc.set_signers(request!(SetSignersRequest { key_id })).await),
         "ShowKey" => text(rpc.show_key(by_name).await),
+        "SkipWait" => text(rpc.skip_wait(freeze(key)).await),
         "UnfreezeKey" => text(rpc.unfreeze_key(freeze(key)).await),
         "UnfreezeKeys" => text(rpc.unfreeze_keys(freezes).await),
         _ => return None,

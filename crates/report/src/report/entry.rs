@@ -202,6 +202,7 @@ fn change(action: &Action) -> Option<Change> {
             signed(step.label(), reason, Some(announcement.to_string()))
         }
         Action::Fleet(change) => unsigned(change.label()?, Some(change.to_string())),
+        Action::SkipWait { reason, .. } => signed("wait-skipped", reason, None),
         Action::SetTeam { team_name, reason, .. } => signed("team-set", reason, Some(team_name.to_string())),
         Action::RaiseRules { rules, .. } => unsigned("rules-raised", Some(format!("rule version {rules}"))),
         Action::Witness { seen: Witnessed::ForeignVote { position, .. }, .. } => {

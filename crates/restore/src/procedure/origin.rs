@@ -153,7 +153,8 @@ impl Origin {
         old_cluster::require_no_test_restore(&config.data_dir)?;
         let member = config.restored_member().map_err(ProcedureError::Config)?;
         let node = FirstNode { data_dir: config.data_dir.clone(), member };
-        let restored = crate::restore(purpose, node, &self.state, &evidence.sources, reason)?;
+        let state = self.state.clone().with_alarms(interlock_node::alarms_of_lost_cluster(&self.roster));
+        let restored = crate::restore(purpose, node, &state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
 
         match self.copy_events(&config.data_dir) {

@@ -24,6 +24,8 @@ const MARGIN_HEIGHTS: u64 = WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS;
 pub struct Sources {
     /// State directories of stopped signers, or files in them.
     pub watermarks: Vec<PathBuf>,
+    /// State directories of agents, each with its name. They have no local watermarks.
+    pub agents: Vec<(SignerId, PathBuf)>,
     /// The signers still run, as in a rehearsal. So their directories are from different moments.
     pub signers_run: bool,
     /// Signing histories from a file, and votes on the chains.
@@ -65,6 +67,9 @@ impl Sources {
             if let Some(signer) = add_watermarks(&mut found, path)?.filter(|_| path.is_dir()) {
                 self.add_memory(&mut found, path, &signer)?;
             }
+        }
+        for (agent, path) in &self.agents {
+            self.add_memory(&mut found, path, agent)?;
         }
         found.sources.extend_from_slice(&self.histories.sources);
         found.from.extend_from_slice(&self.histories.from);

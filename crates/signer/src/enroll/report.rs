@@ -3,11 +3,11 @@
 //! The report has the whole state directory, also keys that are no longer configured. So the guard cluster knows
 //! afterwards that this directory has nothing more. Each freeze that this signer remembers is repeated first.
 
+use interlock_client::memory::{KeyMemory, MemoryError};
 use interlock_client::{GetKeyError, LeaderClient, takes_reports};
 use interlock_core::{ClusterId, KeyId, LocalHistory};
 use interlock_disk::Disk;
 use interlock_gate::watermark::{WatermarkError, read_state_dir};
-use interlock_lease_engine::memory::{KeyMemory, MemoryError};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -51,9 +51,9 @@ pub(crate) async fn report(
         }
     }
 
-    let mut stopped = KeyMemory::read(disk, state_dir)?.0;
-    stopped.retain(|key, known| known.is_stopped && known.cluster != cluster && watermarks.contains_key(key));
-    interlock_client::report_stops(leader, cluster, &Vec::from_iter(stopped.into_keys())).await?;
+    let memory = KeyMemory::read(disk, state_dir)?;
+    let stopped = watermarks.keys().copied().filter(|key| memory.was_stopped_before(*key, cluster));
+    interlock_client::report_stops(leader, cluster, &Vec::from_iter(stopped)).await?;
 
     let refusals = interlock_client::report_histories(leader, cluster, &watermarks).await?;
     for refusal in refusals.iter().take(REFUSALS_SHOWN) {

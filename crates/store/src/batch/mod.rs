@@ -138,8 +138,9 @@ impl Batch {
         runs: u64,
         body: &[u8],
     ) -> Result<Batch, BatchError> {
-        let is_of_fleet =
-            |command: &Command| matches!(command.action, Action::Fleet(_) | Action::SetTeam { .. });
+        let is_of_fleet = |command: &Command| {
+            matches!(command.action, Action::Fleet(_) | Action::SetTeam { .. } | Action::SkipWait { .. })
+        };
         let version = if commands.iter().any(is_of_fleet) { FLEET_VERSION } else { STAMPED_VERSION };
         let mut encoded = match &stamp {
             Some(stamp) => [&[version], &*events::to_bytes(stamp)].concat(),

@@ -70,8 +70,9 @@ async fn duties(options: &Options, report: &mut Value) -> Outcome<()> {
     // The witness reads its first epoch at the start, so that work is beside the measured slots.
     let public_keys = (0..keys.count()).map(|key| keys.public(key));
     let beacon = options.has_witness.then(|| beacon::start(public_keys)).transpose()?;
-    let witness =
-        beacon.as_ref().map(|node| format!("[ethereum.witness]\nbeacon_nodes = [{:?}]\n", node.url()));
+    let witness = beacon
+        .as_ref()
+        .map(|node| format!("[ethereum.witness]\nwait_epochs = 0\nbeacon_nodes = [{:?}]\n", node.url()));
     let folder = home.join("keys");
     std::fs::create_dir(&folder)?;
     std::fs::write(folder.join("keys.yaml"), keys.configuration())?;

@@ -100,7 +100,9 @@ async fn start(named: Option<&Path>, log_format: LogFormat, end_with_stdin: bool
             reason = &mut shutdown => {
                 logging::note(log_format, &format!("shutting down after {}", reason.map_err(CommandError::Signals)?));
                 agent.stop();
-                return Ok(agent.ended().await?);
+                let ended = agent.ended().await;
+                agent.save_key_state().await;
+                return Ok(ended?);
             }
         }
     }

@@ -69,8 +69,8 @@ async fn announce(client: &OperatorClient, signer: &str, is_over: bool) {
     let request = v1::AnnounceRequest {
         subject: Some(Subject::Signer(signer.to_owned())),
         change: Some(if is_over { Change::End(v1::Nothing {}) } else { Change::DurationMs(ANNOUNCED_MS) }),
-        height: None,
         reason: "maintenance".to_owned(),
+        ..v1::AnnounceRequest::default()
     };
     match (client.announce(request).await, is_over) {
         (Ok(_), false) => output::note(&format!("work on signer {signer} is announced for one hour")),

@@ -57,7 +57,7 @@ pub(crate) enum KeyCommand {
     /// Stop a key until `key unfreeze`
     Freeze(KeyReasonArgs),
     /// Let a frozen key sign again
-    Unfreeze(KeyReasonArgs),
+    Unfreeze(KeyUnfreezeArgs),
     /// Stop a key permanently
     Retire(KeyRetireArgs),
     /// Remove a key that never signed here, to add it again with other settings
@@ -207,6 +207,15 @@ pub(crate) struct KeyReasonArgs {
     pub(crate) reason: String,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct KeyUnfreezeArgs {
+    #[command(flatten)]
+    pub(crate) key: KeyReasonArgs,
+    /// Sign without waiting for the chain; also for a key that waits already. If a copy still runs, both sign
+    #[arg(long)]
+    pub(crate) skip_wait: bool,
 }
 
 #[derive(Debug, Args)]

@@ -4,7 +4,8 @@
 use crate::base::error::{CliError, codes};
 use crate::base::output::{self, OutputFormat};
 use crate::commands::key::args::{
-    KeyPolicyArgs, KeyReasonArgs, KeyRemoveArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags,
+    KeyPolicyArgs, KeyReasonArgs, KeyRemoveArgs, KeyRetireArgs, KeySignersArgs, KeyUnfreezeArgs, OnOff,
+    PolicyFlags,
 };
 use crate::commands::key::in_set;
 use crate::commands::key::signer_names::unknown_signers;
@@ -75,9 +76,16 @@ fn without_note(reason: &str) -> String {
     reason.replace('[', "(").replace(']', ")")
 }
 
-pub(crate) async fn unfreeze(args: &KeyReasonArgs) -> Result<(), CliError> {
+pub(crate) async fn unfreeze(
+    KeyUnfreezeArgs { key: args, skip_wait }: &KeyUnfreezeArgs,
+) -> Result<(), CliError> {
     let (client, key) = args.read().await?;
-    let change = client.unfreeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
+    let mut change = client.unfreeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
+    if *skip_wait {
+        let note = |_: &_| output::note(&format!("{} is not frozen, but its wait is not skipped", args.name));
+        let skip = client.skip_wait(change.key, change.version, &args.reason).await.inspect_err(note)?;
+        change = Change { already: change.already && skip.already, ..skip };
+    }
     note_halted_chain(&key);
     changed(args.output, &args.name, &state_after(&client, &args.name).await, &change)
 }

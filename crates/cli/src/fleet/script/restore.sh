@@ -40,7 +40,9 @@ each() {
 look() {
     seconds=30
     on "$1" "test -e $etc || exit 0; cd $etc || exit"'
-        for unit in node signer agent; do ! systemctl is-active --quiet interlock-$unit || printf "%s\0\0" $unit; done
+        for unit in node signer agent; do
+            if systemctl is-active --quiet interlock-$unit; then printf "%s\0\0" $unit
+            elif [ ! -e $unit.paused ] && ! systemctl is-enabled --quiet interlock-$unit; then printf "%s\0\0" $unit.disabled; fi; done
         for f in signer-*.pem; do
             [ ! -f "$f" ] || { printf "%s\0" "$f" && sed -n "/BEGIN CERTIFICATE/,/END CERTIFICATE/p" "$f" | base64 -w0 && printf "\0"; } || exit; done
         for f in ca.pem node.toml signer.toml agent.toml */*.toml; do
@@ -48,10 +50,13 @@ look() {
     mv "$run/$2@$1.part" "$run/$2@$1"
 }
 
-# stop HOST SERVICE LOCK: the lock also shows a process that systemd did not start.
+# stop HOST SERVICE LOCK: the lock also shows a process that systemd did not start. The file SERVICE.paused tells
+# the next run that a restore has disabled this unit, and no operator.
 stop() {
     seconds=180
-    on "$1" "systemctl disable --now interlock-$2 >&2
+    on "$1" "if test $2 != node && { systemctl is-active --quiet interlock-$2 || systemctl is-enabled --quiet interlock-$2; }
+        then touch $etc/$2.paused && sync $etc || exit; fi
+        systemctl disable --now interlock-$2 >&2
         if systemctl is-active --quiet interlock-$2 || systemctl is-enabled --quiet interlock-$2 ||
             { test -e $3 && ! flock -n $3 true; }; then echo runs; else echo stopped; fi" >"$run/$2@$1.stop"
     grep -qx stopped "$run/$2@$1.stop"
@@ -121,7 +126,7 @@ enroll() {
 }
 
 # start HOST SERVICE
-start() { [ ! -e "$run/$2@$1.enrolled" ] || on "$1" systemctl enable --now "interlock-$2"; }
+start() { [ ! -e "$run/$2@$1.enrolled" ] || on "$1" "systemctl enable --now interlock-$2 && rm -f $etc/$2.paused"; }
 
 step look "$@"
 echo "1. Reading the machines"
@@ -142,7 +147,6 @@ echo "3. Starting the first guard node"
 each stop || fail "stop these services, and repeat this command"
 each install_guard first-guard || fail "no key signs yet: fix the cause above, and repeat this command"
 step wait "$@"
-announce --all --for 15m --reason restore --config "$operator"
 
 echo "4. Enrolling the signers"
 each enroll || missed=yes
@@ -159,8 +163,11 @@ while read -r line; do job install_guard $line || { missed=yes; break; }; done <
 echo "7. Saving a backup"
 interlock backup save --out "restored-$(date -u +%Y-%m-%d-%H%M%S).backup" --config "$operator" >/dev/null || missed=yes
 
+echo "8. Waiting for the first signatures"
+step finish "$@" || missed=yes
+
 [ ! -e "$run/refused" ] || { cat "$run/refused"; missed=yes; }
 [ ! -s "$run/waiting" ] || { cat "$run/waiting"; missed=yes; }
+[ ! -s "$run/blocked" ] || { cat "$run/blocked"; missed=yes; }
 [ -z "$missed" ] || fail "cluster $cluster runs, but the restore is not complete: do what is said above, and repeat this command"
-echo "note: close the open incidents of the old cluster in your pager" >&2
 echo "cluster $cluster is restored. Check it with: interlock status"

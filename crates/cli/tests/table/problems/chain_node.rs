@@ -43,6 +43,11 @@ pub(super) struct ChainNode {
     pub(super) standing: Standing,
     pub(super) is_catching_up: bool,
     pub(super) is_down: bool,
+    /// So many next requests fail.
+    pub(super) failures: u32,
+    /// The key has half of the voting power.
+    pub(super) is_essential: bool,
+    pub(super) has_shown_power: bool,
 }
 
 impl ChainNode {
@@ -57,14 +62,18 @@ impl ChainNode {
         (node, server.url())
     }
 
-    fn answer(&self, request: &str) -> Option<Value> {
-        if self.is_down {
+    fn answer(&mut self, request: &str) -> Option<Value> {
+        if self.is_down || self.failures > 0 {
+            self.failures = self.failures.saturating_sub(1);
             return None;
         }
         match request.split_once('?').unwrap_or((request, "")) {
             ("GET /status", _) => Some(self.status()),
             ("GET /commit", query) => Some(self.commit(query.strip_prefix("height=")?.parse().ok()?)),
-            ("GET /validators", _) => Some(self.validators()),
+            ("GET /validators", _) => {
+                self.has_shown_power = true;
+                Some(self.validators())
+            }
             ("GET /abci_query", query) => {
                 Some(json!({"response": {"value": self.stored(query).map(|bytes| BASE64.encode(bytes))}}))
             }
@@ -101,7 +110,8 @@ impl ChainNode {
     }
 
     fn validators(&self) -> Value {
-        let mut validators = vec![json!({"address": hex::encode([1; 20]), "voting_power": "9"})];
+        let others = if self.is_essential { "1" } else { "9" };
+        let mut validators = vec![json!({"address": hex::encode([1; 20]), "voting_power": others})];
         if self.standing == Standing::InSet {
             validators.push(json!({"address": validator_address(&ed25519()), "voting_power": "1"}));
         }

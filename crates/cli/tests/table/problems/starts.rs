@@ -7,8 +7,10 @@ use crate::kinds::Kind;
 use crate::world::{NODE_SETTINGS, World};
 use interlock_disk::RealDisk;
 use interlock_signer::KeyMemory;
+use interlock_testkit::http_server::{Server, response};
 use interlock_testkit::process::run_to_end;
 use interlock_testkit::wait::until;
+use std::collections::BTreeSet;
 use std::process::Command;
 
 impl World {
@@ -21,7 +23,13 @@ impl World {
         self.nodes.clear();
         self.machines.iter_mut().for_each(|machine| machine.kill());
         let data = self.files.home.join("restored");
-        self.files.write_node(&self.members[0], &data, &self.members, NODE_SETTINGS).unwrap();
+        let before = self.read("guard-1/node.toml");
+        let receiver = before.find("[webhook]").map_or("", |start| &before[start..]);
+        self.members.truncate(1);
+        self.files
+            .write_node(&self.members[0], &data, &self.members, &[NODE_SETTINGS, receiver].concat())
+            .unwrap();
+        self.files.write_operator("ops", &self.members).unwrap();
         self.must(&format!("restore backup {sources} --config guard-1/node.toml --reason lost --yes"));
         self.start_nodes();
 
@@ -62,6 +70,60 @@ fn a_key_that_was_stopped_after_the_backup_stays_stopped() {
         assert_eq!(world.json("key show val")["state"], "frozen", "{kind:?} {stop}");
         assert!(world.must("key show val").contains("signer alpha remembers"));
     }
+}
+
+#[test]
+fn an_agent_repeats_a_freeze_from_before_the_restore() {
+    let mut world = World::with_key(Kind::Identity, 1);
+    world.add_machine(ALPHA);
+    world.sign_next();
+    world.must("backup save --out backup");
+    world.must("key freeze val --reason moved");
+    until("the memory", || world.memory(ALPHA).0.values().any(|key| key.is_stopped));
+
+    world.restore_with("");
+    world.start_machine(ALPHA);
+    until("the freeze", || world.must("key show val").contains("signer alpha remembers"));
+
+    world.must("key unfreeze val --reason checked");
+    world.sign_next();
+    until("the memory", || world.memory(ALPHA).0.is_empty());
+}
+
+/// The log has the incident of the first lost node. Only the last node has sent the one without a leader.
+#[test]
+fn a_restored_cluster_ends_each_incident_of_the_old_one_at_the_pager() {
+    let mut world = World::formatted(Kind::Ed25519, 3);
+    let pager = Server::start(|_| response("202 Accepted", ""));
+    let alerts = |action: &str| -> BTreeSet<String> {
+        let events = pager.requests().into_iter().map(|request| request.json());
+        events
+            .filter(|event| event["event_action"] == action)
+            .map(|event| event["dedup_key"].to_string())
+            .collect()
+    };
+    world.files.write("token", "0123456789abcdef0123456789abcdef").unwrap();
+    let receiver =
+        format!("[webhook]\nformat = 'pagerduty'\nurl = '{}'\ntoken_file = '../token'\n", pager.url());
+    (1..=3).for_each(|id| world.edit(&format!("guard-{id}/node.toml"), |text| text + &receiver));
+    world.start_nodes();
+    world.add_key();
+    world.add_machine(ALPHA);
+    world.add_machine(BETA);
+    world.sign_next();
+
+    world.nodes.remove(&3);
+    until("the first incident", || alerts("trigger").iter().any(|alert| alert.contains("node_down")));
+    world.must("backup save --out backup");
+    world.nodes.remove(&2);
+    until("the second incident", || alerts("trigger").iter().any(|alert| alert.contains("no_leader")));
+
+    let old = alerts("trigger");
+    world.restore_with(BOTH_DIRECTORIES);
+    until("their ends", || match old.difference(&alerts("resolve")).next() {
+        Some(open) => Err(format!("{open} is open")),
+        None => Ok(()),
+    });
 }
 
 #[test]
@@ -116,6 +178,70 @@ fn by_default_an_unfrozen_key_waits_while_a_copy_signs() {
     (0..2).for_each(|_| add_block(&mut world, false));
     world.height += 1;
     world.sign_next();
+}
+
+#[test]
+fn a_skip_ends_one_wait_and_is_in_the_audit_trail() {
+    let mut world = World::with_key(Kind::Ed25519, 1);
+    let (node, url) = ChainNode::start(world.height);
+    node.lock().is_down = true;
+    world.chain.witness = format!("rpc_addresses = ['{url}']\nlive_votes = 'none'\nwait_blocks = 3\n");
+    world.add_machine(ALPHA);
+    world.wait_for(&[Problem::Waiting], true, |_| {});
+
+    world.must("key unfreeze val --skip-wait --reason checked");
+    world.sign_next();
+    assert!(world.must("audit tail --key val").contains("skip the wait for a copy (operator ops: checked)"));
+
+    world.must("key freeze val --reason moved");
+    world.wait_for(&[Problem::Frozen], true, |_| {});
+    world.must("key unfreeze val --reason back");
+    world.wait_for(&[Problem::Waiting], true, |_| {});
+}
+
+/// Bug: one failed request counted as the look at the chain.
+#[test]
+fn a_node_that_fails_once_still_shows_the_copy() {
+    let mut world = World::with_key(Kind::Ed25519, 1);
+    let (node, url) = ChainNode::start(world.height);
+    world.chain.witness = format!("rpc_addresses = ['{url}']\nlive_votes = 'none'\n");
+    node.lock().is_down = true;
+    world.add_machine(ALPHA);
+    world.sign_next();
+    world.must("key freeze val --reason moved");
+    world.wait_for(&[Problem::Frozen], true, |_| {});
+    world.must("key unfreeze val --reason back");
+    world.wait_for(&[Problem::Frozen], false, |_| {});
+
+    let height = world.height + 3;
+    let mut state = node.lock();
+    (state.signed, state.height) = ((world.height..=height).collect(), height);
+    (state.is_down, state.failures) = (false, 1);
+    drop(state);
+    world.refusal(ALPHA, height + 2, BLOCK);
+}
+
+/// A CometBFT node never repeats a refused vote, so the refusal would halt its chain.
+#[test]
+fn by_default_a_key_with_a_third_of_the_power_keeps_a_request_until_the_guard_cluster_is_back() {
+    let mut world = World::with_key(Kind::Ed25519, 1);
+    let (node, url) = ChainNode::start(world.height);
+    node.lock().is_essential = true;
+    world.chain.witness = format!("rpc_addresses = ['{url}']\nlive_votes = 'none'\n");
+    world.add_machine(ALPHA);
+    world.sign_next();
+    until("the voting power", || node.lock().has_shown_power);
+
+    world.nodes.clear();
+    let (log, height) = (world.files.log("alpha"), world.height + 1);
+    let client = world.machines[ALPHA].client.take().unwrap();
+    std::thread::scope(|scope| {
+        let answer = scope.spawn(|| client.ask(height, BLOCK).map_err(|error| error.to_string()));
+        let is_kept = || std::fs::read_to_string(&log).unwrap().contains("sign request waiting");
+        until("the decision", || answer.is_finished() || is_kept());
+        world.start_nodes();
+        answer.join().unwrap().unwrap();
+    });
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Gives each look to the incidents, and turns the alarms of the leader back into problems for the other nodes.
 
 use super::{Health, Monitor};
-use crate::alarms::alarm_age;
+use crate::alarms::{alarm_age, leaderless};
 use crate::common::wall_clock::unix_ms;
 use interlock_health::incident::{Alarm, AlarmId, Look};
 use interlock_health::{Kind, Problem, Source, Subject, Viewpoint};
@@ -79,11 +79,8 @@ impl Monitor {
     }
 
     pub(crate) fn set_leaderless(&self, is_open: bool) {
-        let text = "it reaches no leader: if the other guard nodes have none either, no key signs".to_owned();
-        let subject = Subject::Node(self.cluster.local.node_id);
-        let alarm = Alarm::of(&Problem::of(Kind::NoLeader, &subject, text), unix_ms());
-        self.alarms.leaderless.lock().alarms =
-            is_open.then_some(((subject.id(), Kind::NoLeader), alarm)).into_iter().collect();
+        let alarm = leaderless::alarm_of(self.cluster.local.node_id, unix_ms());
+        self.alarms.leaderless.lock().alarms = is_open.then_some(alarm).into_iter().collect();
     }
 }
 

@@ -25,6 +25,7 @@ pub(crate) struct KeyLook<'a> {
     viewpoint: Viewpoint,
     open: Arc<Open>,
     announcements: Announcements,
+    after_first_signature: Announcements,
     /// A planned stop is announced work too.
     grants: BTreeMap<Process, StopGrant>,
     now_ms: u64,
@@ -39,7 +40,9 @@ impl<'a> KeyLook<'a> {
         // Without a clock, no announcement is in force.
         let now_ms = unix_ms().unwrap_or(u64::MAX);
         let grants = monitor.cluster.state.read(|applied| applied.state.book().fleet().grants.clone());
-        Self { monitor, viewpoint, open, announcements, grants, now_ms, of_leader: BTreeMap::new() }
+        let after_first_signature = announcements.after_first_signature();
+        let of_leader = BTreeMap::new();
+        Self { monitor, viewpoint, open, announcements, after_first_signature, grants, now_ms, of_leader }
     }
 
     /// The problems that only the failure detector finds.
@@ -62,10 +65,21 @@ impl<'a> KeyLook<'a> {
         Some(self.open.alarms.get(&(key, Kind::SignedUnapproved))?.text.clone())
     }
 
-    fn with_announcement<'b>(&self, signer: SignerFacts<'b>) -> SignerFacts<'b> {
+    /// The announcements for the key and its holder. A standby can still be starting after the first signature.
+    fn announcements_of(&self, record: &KeyRecord) -> &Announcements {
+        // An identity lease has no approvals.
+        let has_agent = record.policy.lease_ttl_ms.is_some() && record.holder.is_some();
+        if record.is_starting && !has_agent { &self.announcements } else { &self.after_first_signature }
+    }
+
+    fn with_announcement<'b>(
+        &self,
+        announcements: &Announcements,
+        signer: SignerFacts<'b>,
+    ) -> SignerFacts<'b> {
         let may_stop = self.grants.contains_key(&Process::Signer(signer.name.clone()));
         SignerFacts {
-            is_announced: may_stop || self.announcements.covers_signer(signer.name, self.now_ms),
+            is_announced: may_stop || announcements.covers_signer(signer.name, self.now_ms),
             ..signer
         }
     }
@@ -114,7 +128,7 @@ impl<'a> KeyLook<'a> {
                     let lease = view.facts(key, record);
                     others.clear();
                     for name in record.signers.iter().filter(is_other) {
-                        others.push(self.with_announcement(other(&view, &lease, name)));
+                        others.push(self.with_announcement(&self.announcements, other(&view, &lease, name)));
                     }
                     let unapproved = self.unapproved(key, record);
                     let facts = KeyFacts {
@@ -169,7 +183,10 @@ impl<'a> KeyLook<'a> {
             is_all_paused: view.all_paused.is_some(),
             holder: holder.map(|holder| SignerFacts {
                 is_ready: lease.ready_process(&holder.signer).is_some(),
-                ..self.with_announcement(signer(view, key, &holder.signer, view.sessions.get(holder)))
+                ..self.with_announcement(
+                    self.announcements_of(record),
+                    signer(view, key, &holder.signer, view.sessions.get(holder)),
+                )
             }),
             others: &[],
             reports_signatures: false,
@@ -180,7 +197,7 @@ impl<'a> KeyLook<'a> {
             unapproved: None,
             has_silence_alarm: alarm(Kind::Silent).or(alarm(Kind::NotVoting)).is_some(),
             has_left_set_alarm: alarm(Kind::NotInSet) == Some(Severity::Critical),
-            is_announced: self.announcements.covers_key(key, &record.signers, self.now_ms),
+            is_announced: self.announcements_of(record).covers_key(key, &record.signers, self.now_ms),
         };
 
         // An agent is not healthy while it stops its validator. A planned failover has asked for that, and has a time

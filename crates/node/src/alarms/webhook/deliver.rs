@@ -63,19 +63,22 @@ struct Delivery {
     late: usize,
     /// Kept while the queue has a post.
     ticket: Option<Ticket>,
-    /// The cluster and the node of the newest post.
-    sender: (String, u64),
+    /// The newest post, without its messages.
+    sender: Post,
 }
 
 impl Delivery {
     fn new(link: Link, first_pause: Duration, metrics: Arc<WebhookMetrics>) -> Self {
-        let sender = (String::new(), 0);
+        let sender = Post::new(String::new(), 0);
         Self { link, queue: Queue::default(), metrics, first_pause, failed: 0, late: 0, ticket: None, sender }
     }
 
     fn add(&mut self, post: &Post) {
         self.ticket = Some(post.ticket.clone());
-        self.sender = (post.cluster.clone(), post.node);
+        self.sender = Post {
+            paging_cluster: post.paging_cluster.clone(),
+            ..Post::new(post.cluster.clone(), post.node)
+        };
         for post in self.link.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {
                 self.metrics.dropped.add_one();
@@ -127,8 +130,9 @@ impl Delivery {
         }
 
         tokio::time::sleep(self.pause()).await;
-        let (cluster, node) = self.sender.clone();
-        for body in self.link.receiver.notice_of_loss(cluster, node, crate::common::wall_clock::unix_ms()) {
+        for body in
+            self.link.receiver.notice_of_loss(self.sender.clone(), crate::common::wall_clock::unix_ms())
+        {
             match self.link.post(&body).await {
                 Ok(_) => self.failed = 0,
                 Err(_) => self.failed = self.failed.saturating_add(1),

@@ -20,6 +20,9 @@ pub(super) enum Urgency {
 pub(super) struct Post {
     pub(super) version: u32,
     pub(super) cluster: String,
+    /// A pager knows an incident by this cluster. A restore keeps it, so that the new cluster can end old incidents.
+    #[serde(skip)]
+    pub(super) paging_cluster: String,
     /// The node that sends the post.
     pub(super) node: u64,
     pub(super) messages: Vec<Message>,
@@ -54,6 +57,7 @@ impl Post {
     pub(super) fn new(cluster: String, node: u64) -> Self {
         Self {
             version: 1,
+            paging_cluster: cluster.clone(),
             cluster,
             node,
             messages: Vec::new(),

@@ -269,7 +269,12 @@ impl AlarmPoster {
 
     fn new_post(&self) -> Post {
         let local = self.cluster.local;
-        Post { ticket: self.posts_in_flight.add(), ..Post::new(local.cluster.to_string(), local.node_id) }
+        let paging_cluster = self.cluster.state.read(|applied| applied.state.trail()?.paging_cluster);
+        Post {
+            paging_cluster: paging_cluster.unwrap_or(local.cluster).to_string(),
+            ticket: self.posts_in_flight.add(),
+            ..Post::new(local.cluster.to_string(), local.node_id)
+        }
     }
 
     /// The channel must have room.

@@ -38,7 +38,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 74] = [
+pub(crate) const METHODS: [Method; 75] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -110,6 +110,7 @@ pub(crate) const METHODS: [Method; 74] = [
     method("/interlock.v1.Operator/SetSigners", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/SetTeam", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/ShowKey", READ, Kind::Plain),
+    method("/interlock.v1.Operator/SkipWait", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/TestWebhook", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/UnfreezeKey", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/UnfreezeKeys", CHANGE, Kind::Large),

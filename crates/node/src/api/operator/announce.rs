@@ -66,6 +66,7 @@ fn parse(target: Target, duration_ms: u64, request: &v1::AnnounceRequest) -> Res
         duration_ms,
         height: request.height,
         began_ms: request.height.is_none().then_some(now_ms),
+        ends_at_first_signature: request.ends_at_first_signature,
     })
 }
 

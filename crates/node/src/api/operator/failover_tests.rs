@@ -33,6 +33,7 @@ fn record(state: KeyState) -> KeyRecord {
         explained_height: None,
         freeze_note: None,
         team_name: None,
+        wait_skipped_version: None,
         primary: None,
     }
 }

@@ -239,6 +239,14 @@ impl Operator for OperatorService {
             .await
     }
 
+    async fn skip_wait(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
+        let who = self.admit(&request, CHANGE).await?;
+        let action = |expected_version, reason| Action::SkipWait { expected_version, reason };
+        let command = keys::state_change(request.get_ref(), &who, self.shared.local.cluster, action)?;
+        crate::api::fleet::confirm_fleet(&self.shared).await?;
+        self.propose(command).await
+    }
+
     async fn failover(&self, request: Request<v1::FailoverRequest>) -> Reply<v1::FailoverResponse> {
         let who = self.admit(&request, CHANGE).await?;
         failover_to_the_end(Arc::clone(&self.shared), who, request.into_inner()).await.map(Response::new)

@@ -217,7 +217,7 @@ impl CometAdapter {
         sent
     }
 
-    /// Returns the answer to a request. With `undecided = "ask_again"`, an undecided request is held and tried again,
+    /// Returns the answer to a request. If the chain needs the key, an undecided request is held and tried again,
     /// until its node gives up. So is a request for a frozen key, because a node never repeats a refused vote, and its
     /// chain could stand still after the key is unfrozen. A CometBFT node gives up after 5 s, connects again and
     /// repeats the request, 50 times in all. If this signer closed connections early, it would use up these attempts

@@ -31,6 +31,12 @@ impl From<Message> for Outcome {
     }
 }
 
+#[derive(Clone, Copy)]
+enum KeyIs {
+    Active,
+    Stopped,
+}
+
 /// The reply with this signature.
 pub(crate) fn signed_reply(message: &BftMessage, made: &HolderSignature) -> Result<Message, Refused> {
     let HolderSignature { signature, timestamp, extension_signature, .. } = made;
@@ -88,7 +94,7 @@ async fn sign(
         match witness.start(asked.height).await {
             Start::Now => {}
             Start::AfterCopy(text) => return still_open(text),
-            Start::Undecided(text) if signer.undecided == Undecided::AskAgain => return still_open(text),
+            Start::Undecided(text) if keeps_request(adapter, KeyIs::Active) => return still_open(text),
             Start::Later(text) | Start::Undecided(text) => {
                 tracing::info!(key = %signer.name, %node, %asked, "sign request refused: {text}");
                 return error_reply(kind, &text).into();
@@ -101,12 +107,8 @@ async fn sign(
     }
     let reply = signed.and_then(|made| signed_reply(&message, &made));
     let reply = match reply {
-        Err(refused)
-            if signer.undecided == Undecided::AskAgain
-                && (refused.is_undecided() || signer.is_stopped(&refused)) =>
-        {
-            Err(refused)
-        }
+        Err(refused) if signer.is_stopped(&refused) && keeps_request(adapter, KeyIs::Stopped) => Err(refused),
+        Err(refused) if refused.is_undecided() && keeps_request(adapter, KeyIs::Active) => Err(refused),
         Err(refused) => {
             match refused {
                 // A standby refuses every request, because its holder has signed. That is normal, so it is logged at
@@ -121,6 +123,19 @@ async fn sign(
         Ok(reply) => Ok(reply),
     };
     Outcome { reply, report: Some(report) }
+}
+
+/// Whether a request stays open that may be approved later. A CometBFT node never repeats a refused one.
+fn keeps_request(adapter: &CometAdapter, key: KeyIs) -> bool {
+    match (adapter.signer.undecided, &adapter.witness) {
+        (Undecided::AskAgain, _) => true,
+        (Undecided::Refuse, _) | (Undecided::Automatic, None) => false,
+        (Undecided::Automatic, Some(witness)) => match key {
+            KeyIs::Active => witness.is_essential(),
+            // The key may sign elsewhere, and a validator node that waits for its signer would not show that.
+            KeyIs::Stopped => witness.is_essential() && witness.reads_far_node(),
+        },
+    }
 }
 
 fn still_open(text: String) -> Outcome {

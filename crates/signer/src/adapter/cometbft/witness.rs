@@ -130,7 +130,7 @@ impl Witness {
         }
 
         self.note_approved();
-        self.note_quietly(|notes| notes.add_request(height, Instant::now()));
+        self.note_quietly(|notes| notes.add_request(height));
         let mut notes = self.notes.subscribe();
         let decided = notes.wait_for(|notes| !matches!(notes.start(), Start::Undecided(_)));
         if timeout(LOOK_TIMEOUT, decided).await.is_err() {
@@ -141,6 +141,14 @@ impl Witness {
             self.notes.send_modify(Notes::begin);
         }
         start
+    }
+
+    pub(super) fn is_essential(&self) -> bool {
+        self.notes.borrow().is_essential()
+    }
+
+    pub(super) fn reads_far_node(&self) -> bool {
+        self.notes.borrow().reads_far_node()
     }
 
     fn note_approved(&self) {

@@ -70,7 +70,7 @@ impl Witness {
     async fn read_and_decide(&self, key: KeyId, look: impl Future<Output = bool>) -> Result<(), Refused> {
         let described_at = self.keys.standing.described_at(key);
         let wire = self.read_key(key).await?;
-        if !wire.starting {
+        if !wire.starting || wire.skips_wait {
             self.progress.lock().insert(key, (described_at, Progress::Begun));
             return Ok(());
         }

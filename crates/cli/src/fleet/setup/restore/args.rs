@@ -28,7 +28,7 @@ pub(crate) struct StepArgs {
     /// With --attestation: what the script could not stop and read, as the plan names it. It is off, and cannot start
     #[arg(long, value_name = "OWNER,...", value_delimiter = ',')]
     pub(super) fenced: Vec<String>,
-    /// Freeze this key before its quarantine ends: it was frozen, retired, raised or moved away after the backup
+    /// Freeze this key before its quarantine ends: it was raised after the backup, or stopped while no signer ran
     #[arg(long = "freeze", value_name = "NAME")]
     pub(super) frozen_keys: Vec<String>,
     /// A lost signer got this key after the backup. The script registers it, so the key needs the height of its chain
@@ -48,6 +48,7 @@ pub(super) enum Step {
     Plan,
     Wait,
     Lift,
+    Finish,
 }
 
 fn added_signer(text: &str) -> Result<(String, SignerId), String> {

@@ -48,9 +48,8 @@ pub(super) fn render(fleet: &Fleet, gaps: &BTreeMap<String, Gap>, keys: &[v1::Ke
         text += "- You gave --added-signer KEY=SIGNER for each key that one of these signers got after the state was saved.\n\
                  - You looked up each height that you state after they were off.\n";
     }
-    text + "- No state directory of a signer came back from a snapshot or a copy. If one did, move it away first.\n\
-            - Nothing else signs with these keys.\n\
-            - You gave --freeze NAME for each key that was frozen, retired, raised or moved away after the state was saved.\n"
+    text + "- No state directory came back from a snapshot, and nothing else signs with these keys. The script sees only some cases.\n\
+            - You gave --freeze NAME for each key that was raised after the state was saved, or stopped while none of its signers ran.\n"
 }
 
 pub(super) fn take(args: &StepArgs, gaps: &BTreeMap<String, Gap>) -> Result<String, CliError> {

@@ -10,6 +10,7 @@ use crate::fleet::script::machines::is_service;
 use crate::fleet::script::{on_machine, printed};
 use crate::fleet::setup::args::SetupArgs;
 use crate::fleet::setup::like::{Files, sections, text};
+use interlock_core::SignerId;
 use interlock_disk::RealDisk;
 use interlock_signer::{FoundWatermark, KeyMemory, WatermarkError, read_watermarks};
 use interlock_tls::{certificates_in, facts_of, revoked_in};
@@ -48,6 +49,10 @@ pub(super) enum Gap {
     NotInstalled,
     #[display("its certificate on this host is revoked, so it may run on another one")]
     Replaced,
+    #[display(
+        "its unit is disabled, so it may run on another host; if not, enable the unit there, and repeat"
+    )]
+    Disabled,
     #[display("the host has not confirmed the stop")]
     NotStopped,
     #[display("its state directory could not be copied")]
@@ -68,8 +73,8 @@ pub(super) struct Service {
     pub(super) keys: Vec<Table>,
     /// It ran when the script began.
     pub(super) was_active: bool,
-    /// The certificate of this signer or agent is revoked. So another host may have taken its name.
-    pub(super) is_revoked: bool,
+    /// Why another host may have taken the name of this signer or agent. It is then neither read nor started.
+    pub(super) left_behind: Option<Gap>,
     pub(super) stop: Stop,
     /// Where the script puts the copy of its directory.
     pub(super) copy: PathBuf,
@@ -164,7 +169,7 @@ impl Fleet {
     pub(super) fn current(&self) -> impl Iterator<Item = &Service> {
         let is_listed =
             |service: &&Service| self.listed.get(&service.owner).is_none_or(|host| *host == service.host);
-        self.services.iter().filter(|service| !service.is_revoked).filter(is_listed)
+        self.services.iter().filter(|service| service.left_behind.is_none()).filter(is_listed)
     }
 
     /// The operator's machine may be the only one that does not reach a healthy cluster of `size` guard nodes.
@@ -191,9 +196,10 @@ impl Fleet {
     ) -> Result<BTreeMap<String, Gap>, RestoreError> {
         let mut gaps = BTreeMap::new();
         for owner in owners.into_iter().filter(|owner| is_service(owner)) {
+            let mut own = self.services.iter().filter(|service| service.owner == owner);
             let gap = match self.listed.get(&owner) {
                 _ if self.current().any(|service| service.owner == owner) => continue,
-                _ if self.services.iter().any(|it| it.owner == owner && it.is_revoked) => Gap::Replaced,
+                _ if let Some(gap) = own.find_map(|service| service.left_behind.clone()) => gap,
                 None => Gap::NoHost,
                 Some(host) if self.reached.contains(host) => Gap::NotInstalled,
                 Some(_) => Gap::Unreachable,
@@ -222,6 +228,13 @@ impl Fleet {
         signers
             .filter(move |signer| !needs_stop || signer.stop == Stop::Confirmed)
             .map(|signer| signer.copy.clone())
+    }
+
+    /// The copies of the directories of agents, each with the name of its agent.
+    pub(super) fn agent_directories(&self) -> impl Iterator<Item = (SignerId, PathBuf)> {
+        let agents =
+            self.current().filter(|service| service.unit == Unit::Agent && service.watermarks.is_ok());
+        agents.filter_map(|agent| Some((agent.name().parse().ok()?, agent.copy.clone())))
     }
 
     /// Chain IDs, each with the URL of a node that a witness uses. Validator nodes do not count: they stand still
@@ -272,10 +285,16 @@ fn read_service(
         Some("runs") => Stop::Failed,
         _ => Stop::Unknown,
     };
-    let watermarks = if unit == Unit::Signer { read_copy(&copy) } else { Ok(Vec::new()) };
+    let watermarks = read_copy(unit, &copy);
     let was_active = files.contains_key(unit.to_string().as_str());
     let serial = files.get(&format!("{owner}.pem")).and_then(|pem| serial_in(pem));
-    let is_revoked = serial.is_some_and(|serial| revoked.contains(&serial));
+    let left_behind = if serial.is_some_and(|serial| revoked.contains(&serial)) {
+        Some(Gap::Replaced)
+    } else if unit != Unit::Node && files.contains_key(&format!("{unit}.disabled")) {
+        Some(Gap::Disabled)
+    } else {
+        None
+    };
     Some(Service {
         unit,
         host: host.to_owned(),
@@ -283,7 +302,7 @@ fn read_service(
         config,
         keys,
         was_active,
-        is_revoked,
+        left_behind,
         stop,
         copy,
         watermarks,
@@ -294,11 +313,17 @@ fn serial_in(pem: &str) -> Option<String> {
     Some(facts_of(certificates_in(pem.as_bytes()).ok()?.first()?).ok()?.serial)
 }
 
-fn read_copy(copy: &Path) -> Result<Vec<FoundWatermark>, Gap> {
+fn read_copy(unit: Unit, copy: &Path) -> Result<Vec<FoundWatermark>, Gap> {
+    if unit == Unit::Node {
+        return Ok(Vec::new());
+    }
     if !copy.exists() {
         return Err(Gap::NotCopied);
     }
     KeyMemory::read(&RealDisk, copy).map_err(|error| Gap::Damaged(error.to_string()))?;
+    if unit == Unit::Agent {
+        return Ok(Vec::new());
+    }
     read_watermarks(&RealDisk, copy).map_err(|error| match error {
         WatermarkError::None { .. } => Gap::NoState,
         error => Gap::Damaged(error.to_string()),

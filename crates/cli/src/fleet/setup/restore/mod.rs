@@ -7,6 +7,7 @@
 mod added;
 mod args;
 mod attestation;
+mod finish;
 mod fleet;
 mod homes;
 mod layout;
@@ -230,8 +231,16 @@ pub(crate) async fn step(args: StepArgs) -> Result<(), CliError> {
         }
         Step::Stop => stop(&context, &fleet, &args).await,
         Step::Plan => Box::pin(plan::run(&context, &fleet, args)).await,
-        Step::Wait => wait(&context).await,
+        Step::Wait => {
+            wait(&context).await?;
+            finish::announce(&connect(&context.operator)?).await;
+            Ok(())
+        }
         Step::Lift => Box::pin(lift::run(&context, &fleet, args)).await,
+        Step::Finish => {
+            let blocked = finish::run(&connect(&context.operator)?).await?;
+            Ok(write(&context.in_run("blocked"), &blocked)?)
+        }
     }
 }
 
@@ -268,7 +277,8 @@ async fn stop(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(
         "guard-states",
         fleet.of(Unit::Node).filter(|_| !skips_guards).map(fleet::Service::copy_job),
     )?;
-    context.write_jobs("signer-states", fleet.of(Unit::Signer).map(fleet::Service::copy_job))
+    let signers = fleet.of(Unit::Signer).chain(fleet.of(Unit::Agent));
+    context.write_jobs("signer-states", signers.map(fleet::Service::copy_job))
 }
 
 async fn wait(context: &Context<'_>) -> Result<(), CliError> {

@@ -42,6 +42,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
 
     let mut sources = args.floors.read()?;
     sources.watermarks.extend(fleet.state_directories(!args.rehearse));
+    sources.agents.extend(fleet.agent_directories());
     sources.signers_run = args.rehearse;
     saved.add_statements(&mut sources, &fleet.rpcs()).await?;
     let (survey, waiting) = saved.survey(&config, &sources).await?;
@@ -300,7 +301,7 @@ fn actions<'a>(
     let action = |service: &'a Service| {
         let new = cluster.signers.iter().find(|signer| signer.owner == service.owner);
         let host = new.map(|signer| &signer.host).or(fleet.listed.get(&service.owner));
-        let is_here = !service.is_revoked && host.is_none_or(|host| *host == service.host);
+        let is_here = service.left_behind.is_none() && host.is_none_or(|host| *host == service.host);
         let is_wanted = is_here && valid.contains(&service.owner);
         (service, services::action(service, cluster, keys, is_wanted))
     };
@@ -328,7 +329,7 @@ fn write_jobs(
         enroll.push(match action {
             Action::KeepStopped if service.unit != Unit::Node => {
                 let Service { owner, host, .. } = service;
-                output::note(&format!("{owner} on {host} stays stopped: it is revoked or replaced, or the cluster has no key for it"));
+                output::note(&format!("{owner} on {host} stays stopped: it is revoked, disabled or replaced, or the cluster has no key for it"));
                 continue;
             }
             Action::Leave | Action::KeepStopped => continue,

@@ -103,17 +103,19 @@ fn only_a_confirmed_stop_on_the_present_host_counts() {
 
 /// Bug: `machines` had the old line of a replaced host, and its state directory counted as the report of the signer.
 #[test]
-fn a_host_with_a_revoked_certificate_is_not_the_present_one() {
+fn a_host_with_a_revoked_certificate_or_a_disabled_unit_is_not_the_present_one() {
     let authority = interlock_tls::test_ca::Authority::new();
     let certificate = authority.sign(&["beta.signer.interlock"], |_| {}).certificate.pem();
     let run = tempfile::tempdir().unwrap();
     let printed =
         print("signer.toml", "tls.cert = 'signer-beta.pem'") + &print("signer-beta.pem", &certificate);
-    std::fs::write(run.path().join("settings@d"), printed).unwrap();
 
-    for (revoked, gap, lost) in
-        [(None, None, vec!["alpha"]), (Some(certificate), Some(Gap::Replaced), vec!["alpha", "beta"])]
-    {
+    for (revoked, unit, gap, lost) in [
+        (None, "signer", None, vec!["alpha"]),
+        (Some(certificate), "signer", Some(Gap::Replaced), vec!["alpha", "beta"]),
+        (None, "signer.disabled", Some(Gap::Disabled), vec!["alpha", "beta"]),
+    ] {
+        std::fs::write(run.path().join("settings@d"), print(unit, "") + &printed).unwrap();
         let mut fleet = Fleet::new([("signer-beta".into(), "d".into())].into(), &setup(""));
         fleet.read(run.path(), &authority.revocation_list(1, revoked.into_iter()));
         fleet.services[0].watermarks = Ok(vec![watermark(OLD)]);

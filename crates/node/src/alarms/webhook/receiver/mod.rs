@@ -75,12 +75,12 @@ impl Receiver {
     }
 
     /// The requests that follow lost posts. They page no one.
-    pub(super) fn notice_of_loss(&self, cluster: String, node: u64, at_ms: Option<u64>) -> Vec<Vec<u8>> {
+    pub(super) fn notice_of_loss(&self, sender: Post, at_ms: Option<u64>) -> Vec<Vec<u8>> {
         let text = "earlier messages did not arrive here: run `interlock status`";
         self.bodies(&match self {
-            Self::PagerDuty => Post { caught_up: true, ..Post::new(cluster, node) },
+            Self::PagerDuty => Post { caught_up: true, ..sender },
             Self::Json | Self::Slack | Self::Telegram(_) | Self::Discord => {
-                Post::test(cluster, node, text, at_ms)
+                Post::test(sender.cluster, sender.node, text, at_ms)
             }
         })
     }

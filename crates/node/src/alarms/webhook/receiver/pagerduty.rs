@@ -13,7 +13,7 @@ pub(super) fn bodies(post: &Post) -> Vec<Value> {
     let event = |action: &str, about: &str, payload: Value| {
         json!({
             "event_action": action,
-            "dedup_key": format!("interlock/{}/{about}", post.cluster),
+            "dedup_key": format!("interlock/{}/{about}", post.paging_cluster),
             "client": "Interlock",
             "payload": payload,
         })

@@ -85,6 +85,7 @@ impl Call<'_> {
             foreign_key_ids: foreign.first().map(|_| report.key_id.clone()).into_iter().collect(),
             active: record.state == KeyState::Active,
             starting: record.is_starting,
+            skips_wait: record.skips_wait(),
             reach_height: record.reach_height(),
             gaps: self.fill_gaps(key, report).unwrap_or_default(),
             hold: self.shared.sessions.key_files.hold(key, Instant::now()),
