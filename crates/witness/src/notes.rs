@@ -90,6 +90,8 @@ pub struct Notes {
     /// The newest height that a validator node has asked to sign.
     pub asked_height: u64,
     wait: StartWait,
+    /// The guard cluster has answered the last report.
+    is_answered: bool,
     /// No report has the newest finding of a key file yet.
     is_key_file_unsent: bool,
     hold: Hold,
@@ -118,6 +120,7 @@ impl Notes {
         Self {
             nodes: vec![node; nodes],
             asked_height: 0,
+            is_answered: false,
             own: BTreeMap::new(),
             votes: VecDeque::new(),
             blocks: BTreeMap::new(),
@@ -335,6 +338,7 @@ impl Notes {
 
     /// `None`: the report may not have arrived.
     pub fn answered(&mut self, report: &v1::ChainReport, answer: Option<&v1::WitnessResponse>) {
+        self.is_answered = answer.is_some();
         self.gaps = answer.map(|answer| answer.gaps.clone()).unwrap_or_default();
         let Some(answer) = answer else {
             return self.votes.iter_mut().for_each(|(_, is_sent)| *is_sent = false);
@@ -347,6 +351,12 @@ impl Notes {
             });
         }
         self.wait.follow(answer);
+    }
+
+    /// While this signer was cut off, the key may have been frozen, moved to a copy, and unfrozen.
+    pub fn may_have_missed_start(&self) -> bool {
+        let own_height = self.own.last_key_value().map_or(0, |(position, _)| position.height);
+        !self.is_answered && self.has_started() && self.wait.has_vote_above(own_height)
     }
 
     /// Whether the guard cluster has said that the key is past its start.
@@ -363,9 +373,12 @@ impl Notes {
         self.wait.approved_height = self.wait.approved_height.max(height);
     }
 
-    /// Notes a request of a validator node while the key is active.
+    /// Notes a request of a validator node.
     pub fn add_request(&mut self, height: u64) {
-        self.wait.first_asked_height.get_or_insert(height);
+        self.asked_height = height;
+        if !self.has_started() {
+            self.wait.first_asked_height.get_or_insert(height);
+        }
     }
 
     /// A node was read up to `height`. Returns whether a request may wait for that.

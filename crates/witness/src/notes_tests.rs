@@ -45,6 +45,25 @@ fn waits(notes: &Notes) -> bool {
     matches!(notes.start(), Start::Later(_))
 }
 
+/// Bug: a signer that had missed the freeze signed beside the copy, as soon as it reached the guard cluster again.
+#[test]
+fn a_signer_that_is_cut_off_signs_beside_an_unknown_vote_only_after_an_answer() {
+    for (approved, is_cut_off, may_sign) in [(9, false, true), (9, true, false), (10, true, true)] {
+        let mut notes = Notes::new(1, None);
+        answer(&mut notes, true, false);
+        notes.add_approved(approved);
+        notes.add_commit(0, 10, commit(10, true), Standing::InSet, true);
+        if is_cut_off {
+            let report = notes.report(false);
+            notes.answered(&report, None);
+        }
+
+        assert_eq!(!notes.may_have_missed_start(), may_sign, "{approved} {is_cut_off}");
+        answer(&mut notes, true, false);
+        assert!(!notes.may_have_missed_start());
+    }
+}
+
 #[test]
 fn a_key_begins_after_new_blocks_without_its_signature_and_waits_again_after_a_freeze() {
     let mut notes = waiting();

@@ -20,6 +20,8 @@ pub enum Start {
     Undecided(String),
     /// The chain stands still as soon as the copy stops, so the request must stay open.
     AfterCopy(String),
+    /// The key looks stopped, and could not begin now.
+    Stopped,
 }
 
 /// What the watched nodes show together.
@@ -115,6 +117,11 @@ impl StartWait {
     /// Whether the key needs blocks without its vote, unless its chain needs the key.
     pub(crate) fn needs_blocks(&self) -> bool {
         self.is_looking() && (self.wait_blocks.is_some() || self.signed_height > self.approved_height)
+    }
+
+    /// Whether the chain has a vote above this height, and above each known approval, that could cause a wait.
+    pub(crate) fn has_vote_above(&self, height: u64) -> bool {
+        self.wait_blocks != Some(0) && self.signed_height > self.approved_height.max(height)
     }
 
     fn blocks_needed(&self) -> usize {

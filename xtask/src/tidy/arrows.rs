@@ -127,7 +127,7 @@ const ARROWS: [Arrow; 44] = [
         ],
         &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
-    arrow(AGENT, &[CORE, CLIENT, PROTO], &[TESTKIT]),
+    arrow(AGENT, &[CORE, CLIENT, DISK, PROTO], &[TESTKIT]),
     arrow(TOYCHAIN, &[PRIVVAL], &[TESTKIT]),
     arrow(TESTKIT, &[CHECKER], &[]),
     arrow(BEACON, &[CORE, MESSAGES], &[TESTKIT]),

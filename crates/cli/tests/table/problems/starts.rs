@@ -171,6 +171,11 @@ fn by_default_an_unfrozen_key_waits_while_a_copy_signs() {
     (0..3).for_each(|_| add_block(&mut world, true));
     world.wait_for(&[Problem::Frozen], true, |_| {});
 
+    // An unfreeze could overtake this request. So the guard cluster must not get it.
+    until("the own refusal", || {
+        world.refusal(ALPHA, world.height + 1, BLOCK).contains("frozen, quarantined or retired")
+    });
+
     world.must("key unfreeze val --reason why");
     world.wait_for(&[Problem::Waiting], true, |_| {});
     assert!(world.refusal(ALPHA, world.height + 2, BLOCK).contains("a copy signs it"));

@@ -3,7 +3,7 @@
 use super::CometAdapter;
 use crate::config::Undecided;
 use crate::sign::{LeasedSigner, Refused, SignedReport};
-use interlock_core::NodeName;
+use interlock_core::{NodeName, Rule};
 use interlock_gate::SchemeKey;
 use interlock_messages::cometbft::{
     RequestError, RequestKind, VoteToSign, error_reply, parse_sign_bytes, parse_sign_proposal,
@@ -91,8 +91,14 @@ async fn sign(
     let asked = message.position();
     if let Some(witness) = witness {
         // The failure detector does not learn of these requests, because a standby would wait just as long.
+        let stopped = || format!("{}: the key is frozen, quarantined or retired", Rule::KeyActive);
         match witness.start(asked.height).await {
             Start::Now => {}
+            Start::Stopped if keeps_request(adapter, KeyIs::Stopped) => return still_open(stopped()),
+            Start::Stopped => {
+                tracing::warn!(key = %signer.name, %node, %asked, "sign request refused: {}", stopped());
+                return error_reply(kind, &stopped()).into();
+            }
             Start::AfterCopy(text) => return still_open(text),
             Start::Undecided(text) if keeps_request(adapter, KeyIs::Active) => return still_open(text),
             Start::Later(text) | Start::Undecided(text) => {

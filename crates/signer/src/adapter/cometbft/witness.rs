@@ -114,23 +114,30 @@ impl Witness {
         Some((witness, task))
     }
 
-    /// Whether the key may sign. A stopped key passes, because the approval rules refuse it with the better reason.
+    /// Whether a request may go to the guard cluster.
+    ///
+    /// The key may have been unfrozen a moment ago. So a key that looks stopped passes only if it could begin.
     pub(super) async fn start(&self, height: u64) -> Start {
-        self.note_quietly(|notes| notes.asked_height = height);
+        self.note_approved();
+        self.note_quietly(|notes| notes.add_request(height));
         let is_stopped = self.signer.view.borrow().as_ref().is_some_and(|view| !view.active);
-        if is_stopped {
-            return Start::Now;
-        }
+
         // A hold ends automatically, so a node may repeat its request.
         if let Some(reason) = self.notes.borrow().hold_reason(Instant::now()) {
-            return Start::Undecided(reason);
+            return if is_stopped { Start::Stopped } else { Start::Undecided(reason) };
+        }
+        if self.notes.borrow().may_have_missed_start() {
+            return Start::Undecided(
+                "another process has signed, and the guard cluster has not answered".to_owned(),
+            );
         }
         if self.notes.borrow().has_started() {
             return Start::Now;
         }
+        if is_stopped {
+            return if self.notes.borrow().start() == Start::Now { Start::Now } else { Start::Stopped };
+        }
 
-        self.note_approved();
-        self.note_quietly(|notes| notes.add_request(height));
         let mut notes = self.notes.subscribe();
         let decided = notes.wait_for(|notes| !matches!(notes.start(), Start::Undecided(_)));
         if timeout(LOOK_TIMEOUT, decided).await.is_err() {
