@@ -377,7 +377,7 @@ impl Notes {
     pub fn add_request(&mut self, height: u64) {
         self.asked_height = height;
         if !self.has_started() {
-            self.wait.first_asked_height.get_or_insert(height);
+            self.wait.first_asked_height = Some(self.wait.first_asked_height.unwrap_or(height).min(height));
         }
     }
 
@@ -399,6 +399,8 @@ impl Notes {
         });
         let sight = Sight {
             has_looked: self.has_looked(),
+            has_read_all: self.wait.first_asked_height.is_none()
+                || self.nodes.iter().all(|node| node.read_height.is_some()),
             stands_still: synced.clone().map(|(_, head)| head.stands_still).min() == Some(true),
             is_essential: synced.filter_map(|(node, _)| node.is_essential).max(),
             blindness: self.blindness(),

@@ -45,6 +45,19 @@ fn waits(notes: &Notes) -> bool {
     matches!(notes.start(), Start::Later(_))
 }
 
+/// Bug: after one request for a far height, the key waited until a node had reached that height.
+#[test]
+fn a_wrong_first_request_does_not_outlast_a_right_one() {
+    let mut notes = Notes::new(1, None);
+    (notes.nodes[0].head, notes.nodes[0].is_essential) = (head(false, false), Some(false));
+    answer(&mut notes, true, true);
+    notes.end_look(0, 10);
+    for (height, begins) in [(50_000_000, false), (11, true)] {
+        notes.add_request(height);
+        assert_eq!(notes.start() == Start::Now, begins);
+    }
+}
+
 /// Bug: a signer that had missed the freeze signed beside the copy, as soon as it reached the guard cluster again.
 #[test]
 fn a_signer_that_is_cut_off_signs_beside_an_unknown_vote_only_after_an_answer() {

@@ -28,6 +28,8 @@ pub enum Start {
 pub(crate) struct Sight {
     /// A node was read up to the first request.
     pub(crate) has_looked: bool,
+    /// Each node was read once. One that is stuck may answer first, and its validator node asks for an old height.
+    pub(crate) has_read_all: bool,
     /// No node that answers has a recent block.
     pub(crate) stands_still: bool,
     /// The chain cannot make a block without the key. `None`: unknown.
@@ -52,7 +54,7 @@ pub(crate) struct StartWait {
     pub(crate) is_starting: Option<bool>,
     /// A request was let through. With `wait_blocks`, the key's own signatures would start the wait again.
     has_begun: bool,
-    /// Of the first request since the key may sign.
+    /// The lowest one since the key may sign. So one wrong request cannot make a wait endless.
     pub(crate) first_asked_height: Option<u64>,
     /// A request has waited in vain for the nodes.
     pub(crate) has_look_ended: bool,
@@ -148,7 +150,8 @@ impl StartWait {
         }
         // A node that lags will show the present soon. One that fails or is stuck may never do that.
         let is_lagging = sight.blindness.is_none() && !sight.stands_still && sight.is_essential != Some(true);
-        if !sight.has_looked && (is_lagging || !self.has_look_ended) {
+        let is_complete = sight.has_looked && sight.has_read_all;
+        if !sight.has_looked && is_lagging || !is_complete && !self.has_look_ended {
             return Start::Undecided("waits for a first look at the chain".to_owned());
         }
         if !self.needs_blocks() {
@@ -215,7 +218,13 @@ mod tests {
     }
 
     fn sight(is_essential: bool, stands_still: bool) -> Sight {
-        Sight { has_looked: true, stands_still, is_essential: Some(is_essential), blindness: None }
+        Sight {
+            has_looked: true,
+            has_read_all: true,
+            stands_still,
+            is_essential: Some(is_essential),
+            blindness: None,
+        }
     }
 
     impl StartWait {
@@ -270,7 +279,14 @@ mod tests {
         assert!(matches!(wait.ask(APPROVED + 1, &blind), Start::Undecided(_)));
         assert_eq!(wait.ask(APPROVED + 1, &sight(false, false)), Start::Now);
 
+        let partial = Sight { has_read_all: false, ..sight(false, true) };
+        assert!(
+            matches!(wait.ask(APPROVED + 1, &partial), Start::Undecided(_)),
+            "another node may show a copy"
+        );
+
         wait.has_look_ended = true;
+        assert_eq!(wait.ask(APPROVED + 1, &partial), Start::Now);
         assert_eq!(wait.ask(APPROVED + 1, &blind), Start::Now);
         assert!(
             matches!(wait.ask(APPROVED + 1, &lagging), Start::Undecided(_)),

@@ -3,6 +3,7 @@
 //! While a signer confirms such a node on its own host, the key is held: it gets no approval and no reserved window.
 //! No signature proves such a report. So a hold is only in memory, and expires unless the signer repeats its report.
 
+use super::copies::Copies;
 use interlock_core::{KeyId, SignerId};
 use interlock_health::{OwnKeyFile, one_line};
 use interlock_host::Mutex;
@@ -27,12 +28,16 @@ struct Finding {
 
 /// Each registered signer has at most one finding for a key. Its lock is the last one that a thread takes.
 #[derive(Debug, Default)]
-pub(crate) struct KeyFiles(Mutex<BTreeMap<KeyId, BTreeMap<SignerId, Finding>>>);
+pub(crate) struct KeyFiles {
+    findings: Mutex<BTreeMap<KeyId, BTreeMap<SignerId, Finding>>>,
+    /// The key files that have signed already.
+    pub(crate) copies: Copies,
+}
 
 impl KeyFiles {
     /// Call this with each report of a registered signer. It changes only the finding of that signer.
     pub(crate) fn record(&self, key: KeyId, signer: &SignerId, report: &v1::ChainReport, now: Instant) {
-        let mut keys = self.0.lock();
+        let mut keys = self.findings.lock();
         keys.retain(|_, findings| {
             findings.retain(|_, finding| now < finding.shown_until + PROBLEM_LASTS);
             !findings.is_empty()
@@ -57,7 +62,7 @@ impl KeyFiles {
 
     /// The finding to show. One that holds the key comes first.
     pub(crate) fn finding(&self, key: KeyId, now: Instant) -> Option<OwnKeyFile> {
-        let keys = self.0.lock();
+        let keys = self.findings.lock();
         let shown = keys.get(&key)?.iter().filter(|(_, finding)| now < finding.shown_until);
         let found = shown.map(|(signer, finding)| OwnKeyFile {
             signer: signer.to_string(),
@@ -70,21 +75,26 @@ impl KeyFiles {
     /// `None`: the key is not held.
     pub(crate) fn hold(&self, key: KeyId, now: Instant) -> Option<v1::KeyHold> {
         let found = self.finding(key, now).filter(|found| found.holds_key)?;
-        let until = self.0.lock().get(&key).and_then(hold_end)?;
+        let until = self.findings.lock().get(&key).and_then(hold_end)?;
         // The next report can shorten the hold, but a signer keeps all the time that it was told.
         let left = until.saturating_duration_since(now).min(AFTER_END);
         Some(v1::KeyHold { reason: found.hold_reason(), left_ms: millis(left) })
     }
 
+    /// Why the key gets no approval now.
+    pub(crate) fn refusal(&self, key: KeyId, now: Instant) -> Option<String> {
+        self.hold(key, now).map(|hold| hold.reason).or_else(|| self.copies.reason(key, now))
+    }
+
     /// For each key that is held or was held lately, the last moment of that hold up to now.
     pub(crate) fn held_at(&self, now: Instant) -> BTreeMap<KeyId, Instant> {
-        let keys = self.0.lock();
+        let keys = self.findings.lock();
         keys.iter().filter_map(|(key, findings)| Some((*key, hold_end(findings)?.min(now)))).collect()
     }
 
     /// Call this while another node leads, because that one gets the reports that end a finding.
     pub(crate) fn forget(&self) {
-        self.0.lock().clear();
+        self.findings.lock().clear();
     }
 }
 

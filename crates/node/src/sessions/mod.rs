@@ -8,6 +8,7 @@
 
 mod cadence;
 pub(crate) mod check_ins;
+pub(crate) mod copies;
 pub(crate) mod inbox;
 pub(crate) mod key_files;
 #[cfg(test)]

@@ -24,8 +24,8 @@ const MARGIN_HEIGHTS: u64 = WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS;
 pub struct Sources {
     /// State directories of stopped signers, or files in them.
     pub watermarks: Vec<PathBuf>,
-    /// State directories of agents, each with its name. They have no local watermarks.
-    pub agents: Vec<(SignerId, PathBuf)>,
+    /// State directories that count only for what they remember, each with the name of its signer or agent.
+    pub memories: Vec<(SignerId, PathBuf)>,
     /// The signers still run, as in a rehearsal. So their directories are from different moments.
     pub signers_run: bool,
     /// Signing histories from a file, and votes on the chains.
@@ -68,8 +68,8 @@ impl Sources {
                 self.add_memory(&mut found, path, &signer)?;
             }
         }
-        for (agent, path) in &self.agents {
-            self.add_memory(&mut found, path, agent)?;
+        for (owner, path) in &self.memories {
+            self.add_memory(&mut found, path, owner)?;
         }
         found.sources.extend_from_slice(&self.histories.sources);
         found.from.extend_from_slice(&self.histories.from);

@@ -182,9 +182,9 @@ impl Proposer {
     ) -> Result<PendingVerdict, ProposeError> {
         // This also stops a signer that has no witness, or has not learned of the hold yet.
         if matches!(command.action, Action::Approve { .. } | Action::Reserve { .. })
-            && let Some(hold) = self.key_files.hold(command.key, std::time::Instant::now())
+            && let Some(reason) = self.key_files.refusal(command.key, std::time::Instant::now())
         {
-            return Err(not_proposed(hold.reason));
+            return Err(not_proposed(reason));
         }
         check_understood(&command)?;
         let (answer, mut verdict) = reply::open(&self.metrics, &command);

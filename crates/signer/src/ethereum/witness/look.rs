@@ -5,17 +5,24 @@
 
 use super::beacon::{Beacon, PublicKeys};
 use super::{Witness, ended_epoch};
-use futures::future::join_all;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use interlock_client::unix_seconds;
+use interlock_core::KeyId;
 use interlock_gate::Key;
+use interlock_host::Mutex;
 use interlock_messages::ethereum::{EthereumEpoch, Network};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// A request can wait for two looks, and a validator client gives up after 3 s.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// While no node has answered, a look goes on for this long.
+const SLOW_LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 const QUESTIONS_MAX: usize = 5_000;
 
 #[derive(Debug)]
@@ -25,18 +32,26 @@ pub(super) struct Question {
 }
 
 #[derive(Debug)]
-pub(super) struct Looks(mpsc::Sender<Question>);
+pub(super) struct Looks {
+    questions: mpsc::Sender<Question>,
+    /// The results that came too late for their request. The next request of the key gets them.
+    late_answers: Mutex<BTreeMap<KeyId, bool>>,
+}
 
 impl Looks {
     pub(super) fn new() -> (Self, mpsc::Receiver<Question>) {
         let (sender, receiver) = mpsc::channel(QUESTIONS_MAX);
-        (Self(sender), receiver)
+        (Self { questions: sender, late_answers: Mutex::default() }, receiver)
     }
 
     /// Adds what the nodes show now to the sightings. Returns whether a sound node has answered.
-    pub(super) async fn ask(&self, key: &Arc<Key>) -> bool {
+    /// `None`: the look goes on.
+    pub(super) async fn ask(&self, key: &Arc<Key>) -> Option<bool> {
         let (answer, answered) = oneshot::channel();
-        self.0.send(Question { key: Arc::clone(key), answer }).await.is_ok() && answered.await == Ok(true)
+        let question = Question { key: Arc::clone(key), answer };
+        let ask = async { self.questions.send(question).await.is_ok() && answered.await == Ok(true) };
+        let has_answer = timeout(ANSWER_TIMEOUT, ask).await.ok();
+        has_answer.or(self.late_answers.lock().remove(&key.id()))
     }
 }
 
@@ -55,14 +70,19 @@ pub(super) async fn run(
 
         let mut has_answer = false;
         if let Some(network) = network {
-            let looks = nodes
-                .iter_mut()
-                .zip(1..)
-                .map(|(node, number)| timeout(LOOK_TIMEOUT, look(&witness, &network, node, number, &keys)));
-            has_answer = join_all(looks).await.contains(&Ok(true));
+            let looks = nodes.iter_mut().zip(1..);
+            let mut looks: FuturesUnordered<_> =
+                looks.map(|(node, number)| look(&witness, &network, node, number, &keys)).collect();
+            let began = Instant::now();
+            let deadline = |has_answer| began + if has_answer { LOOK_TIMEOUT } else { SLOW_LOOK_TIMEOUT };
+            while let Ok(Some(is_answer)) = timeout_at(deadline(has_answer), looks.next()).await {
+                has_answer |= is_answer;
+            }
         }
         for question in batch.drain(..) {
-            let _client_has_gone = question.answer.send(has_answer);
+            if question.answer.send(has_answer).is_err() {
+                witness.looks.late_answers.lock().insert(question.key.id(), has_answer);
+            }
         }
     }
 }

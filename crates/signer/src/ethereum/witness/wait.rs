@@ -56,7 +56,7 @@ impl Witness {
                 decide(history).map_err(refusal)
             }
             _ if decide(History::default()).is_ok() => Ok(()),
-            _ => self.read_and_decide(key, async { true }).await,
+            _ => self.read_and_decide(key, async { Some(true) }).await,
         }
     }
 
@@ -66,8 +66,12 @@ impl Witness {
         self.progress.lock().get(&key).filter(|(at, _)| *at == described_at).map(|(_, progress)| *progress)
     }
 
-    /// `look` runs only for a starting key. It returns whether the sightings are up to date.
-    async fn read_and_decide(&self, key: KeyId, look: impl Future<Output = bool>) -> Result<(), Refused> {
+    /// `look` runs only for a starting key. It returns whether the sightings are up to date, if it ends.
+    async fn read_and_decide(
+        &self,
+        key: KeyId,
+        look: impl Future<Output = Option<bool>>,
+    ) -> Result<(), Refused> {
         let described_at = self.keys.standing.described_at(key);
         let wire = self.read_key(key).await?;
         if !wire.starting || wire.skips_wait {
@@ -78,7 +82,7 @@ impl Witness {
         let network = &self.keys.shared_signer.network;
         let record = ethereum_record_from_wire(&wire).map_err(|it| Refused::Unavailable(it.to_string()))?;
         let history = History::of(&record, network, self.last_approval.old_cluster_epoch);
-        let has_answer = look.await;
+        let has_answer = look.await.ok_or_else(|| refusal(Wait::FirstLook))?;
         let Err(wait) = start::decide(self.config.wait_epochs, history, &self.sight(key, has_answer)) else {
             self.progress.lock().remove(&key);
             return Ok(());

@@ -55,12 +55,13 @@ fn progress(key: &v1::Key, idle_signers: &BTreeSet<String>) -> Progress {
     if has_begun { Progress::Signs } else { Progress::NotAsked }
 }
 
-/// An Ethereum or Tezos key can be without a duty for many minutes.
+/// An Ethereum or Tezos key can be without a duty for many minutes. The validator of an agent can fail at its start.
 fn may_change_soon((progress, key): &(Progress, v1::Key)) -> bool {
     match progress {
         Progress::Blocked(_) => true,
         Progress::NotAsked => key.protocol == Protocol::Cometbft.name() || key.lease_ttl_ms.is_some(),
-        Progress::Signs | Progress::Quarantined | Progress::Frozen => false,
+        Progress::Signs => key.lease_ttl_ms.is_some(),
+        Progress::Quarantined | Progress::Frozen => false,
     }
 }
 

@@ -73,7 +73,7 @@ pub(super) struct Service {
     pub(super) keys: Vec<Table>,
     /// It ran when the script began.
     pub(super) was_active: bool,
-    /// Why another host may have taken the name of this signer or agent. It is then neither read nor started.
+    /// Why another host may have taken the name of this signer or agent. It then reports nothing, and is not started.
     pub(super) left_behind: Option<Gap>,
     pub(super) stop: Stop,
     /// Where the script puts the copy of its directory.
@@ -230,11 +230,13 @@ impl Fleet {
             .map(|signer| signer.copy.clone())
     }
 
-    /// The copies of the directories of agents, each with the name of its agent.
-    pub(super) fn agent_directories(&self) -> impl Iterator<Item = (SignerId, PathBuf)> {
-        let agents =
-            self.current().filter(|service| service.unit == Unit::Agent && service.watermarks.is_ok());
-        agents.filter_map(|agent| Some((agent.name().parse().ok()?, agent.copy.clone())))
+    /// The copies that count only for what they remember, each with the name of its owner: those of agents, and those
+    /// of disabled signers. A memory can only make a key more careful.
+    pub(super) fn memories(&self) -> impl Iterator<Item = (SignerId, PathBuf)> {
+        let agents = self.current().filter(|service| service.unit == Unit::Agent);
+        let disabled = self.services.iter().filter(|service| service.left_behind == Some(Gap::Disabled));
+        let readable = agents.chain(disabled).filter(|service| service.watermarks.is_ok());
+        readable.filter_map(|service| Some((service.name().parse().ok()?, service.copy.clone())))
     }
 
     /// Chain IDs, each with the URL of a node that a witness uses. Validator nodes do not count: they stand still
