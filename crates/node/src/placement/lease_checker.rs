@@ -159,8 +159,9 @@ impl LeaseChecker {
                 let is_absent = session.is_none_or(|session| !view.is_live(session));
                 memory.no_standby = had_no_standby && is_absent && judged.again_at.is_some();
             }
-            Decision::Wait { cause, until } => {
-                tracing::debug!(key = %record.name, %cause, wait = ?until - view.now, "failover waiting");
+            Decision::Wait { cause, to, wait } => {
+                let left = wait.until - view.now;
+                tracing::debug!(key = %record.name, %cause, %to, ?left, "failover waits because {}", wait.reason);
             }
             Decision::Probation { .. } => {}
             Decision::Measure { .. } => checked.to_try.push(key),

@@ -18,13 +18,15 @@ pub struct Plan {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     Keep(Stay),
-    /// The lease should move, but not before `until`.
+    /// The lease should move, but not yet. Invariant: no standby is known to make a vote that is lost meanwhile.
     Wait {
         cause: Cause,
-        until: Instant,
+        to: SignerId,
+        wait: Wait,
     },
     /// The lease returns at `until`, if the primary stays well.
     Probation {
+        to: SignerId,
         until: Instant,
         again_at: Instant,
         /// Why the wait last began again.
@@ -46,6 +48,33 @@ pub enum Decision {
     NoCandidate {
         cause: Cause,
     },
+}
+
+/// Of two waits, the greater one ends later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Wait {
+    pub until: Instant,
+    pub reason: WaitReason,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Display)]
+pub enum WaitReason {
+    #[display("the preferred signer may still connect")]
+    FirstSigner,
+    #[display("the lease has moved lately, and no vote is known to be lost")]
+    Backoff,
+    #[display("that signer has just had the lease, and signed nothing")]
+    Tried,
+    #[display("that signer must first be well for a while")]
+    Rest,
+    #[display("the holder did not finish its last drain")]
+    FailedDrain,
+}
+
+impl WaitReason {
+    pub(super) fn until(self, until: Option<Instant>) -> Option<Wait> {
+        Some(Wait { until: until?, reason: self })
+    }
 }
 
 /// Why a lease stays.
@@ -129,7 +158,7 @@ impl Move {
 impl Decision {
     pub(super) fn ends_at(&self, now: Instant) -> Option<Instant> {
         match self {
-            Self::Wait { until, .. } => Some(*until),
+            Self::Wait { wait, .. } => Some(wait.until),
             Self::Blocked { by, .. } => Some(now + by.pause()),
             Self::Probation { again_at, .. }
             | Self::Keep(Stay::PrimaryNotOnTime { again_at } | Stay::PrimaryNodeLate { again_at }) => {
@@ -142,9 +171,10 @@ impl Decision {
     /// Continues the words "the lease".
     pub fn explain(&self, facts: &Facts<'_>) -> String {
         let protocol = facts.record.chain.protocol();
-        let later = |cause: Cause, until: Instant| {
+        let later = |cause: Cause, to: &SignerId, until: Instant| {
             let seconds = (until - facts.now).as_millis().div_ceil(1_000);
-            format!("moves in {seconds} s: {}", cause.text(protocol))
+            let from = facts.record.holder.as_ref().map(|holder| format!(" from {}", holder.signer));
+            format!("moves{} to {to} in {seconds} s: {}", from.unwrap_or_default(), cause.text(protocol))
         };
         match self {
             Self::Keep(stay) => format!("stays: {stay}"),
@@ -152,10 +182,12 @@ impl Decision {
                 format!("stays: {}", cause.without_candidate(protocol))
             }
             _ if facts.is_paused => format!("stays: {}", Stay::Paused),
-            Self::Wait { cause, until } => later(*cause, *until),
-            Self::Probation { until, setback: None, .. } => later(Cause::Primary, *until),
-            Self::Probation { until, setback: Some(part), .. } => {
-                format!("{}; the wait began again: {part}", later(Cause::Primary, *until))
+            Self::Wait { cause, to, wait } => {
+                format!("{}; it waits because {}", later(*cause, to, wait.until), wait.reason)
+            }
+            Self::Probation { to, until, setback: None, .. } => later(Cause::Primary, to, *until),
+            Self::Probation { to, until, setback: Some(part), .. } => {
+                format!("{}; the wait began again: {part}", later(Cause::Primary, to, *until))
             }
             Self::Measure { cause } => format!("moves if a trial agrees: {cause}"),
             Self::Blocked { by: Obstacle::Paused, .. } => format!("stays: {}", Stay::Paused),

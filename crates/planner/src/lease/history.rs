@@ -1,8 +1,8 @@
 //! Who lost the lease of a key, when and why. Every node derives this from the log, so it outlasts an election.
 //!
-//! Three waits follow from it. The *backoff* belongs to the key, and delays each automatic move. The *rest* belongs to
-//! a signer whose votes were late or missing, and keeps the lease from returning while the holder works. The shorter
-//! *probation* follows any loss, and keeps the lease from returning while the holder loses no blocks.
+//! Three waits follow from it. The *backoff* belongs to the key, and delays each automatic move that gains no vote. The
+//! *rest* belongs to a signer whose disk failed, or whose votes were late or missing. It keeps the lease from returning
+//! while the holder works. The shorter *probation* does that after any loss.
 
 use super::Cause;
 use crate::Failover;
@@ -69,17 +69,24 @@ impl History {
         self.losses.last()
     }
 
+    /// Whether the signer has got the lease after this time, and lost it because it signed nothing.
+    pub(super) fn has_stalled_since(&self, signer: &SignerId, since: Instant) -> bool {
+        self.losses.array_windows().any(|[before, loss]| {
+            before.at >= since && loss.signer == *signer && loss.cause == Cause::Stalled
+        })
+    }
+
     /// The signers that lost the lease because their votes were not included, in this order.
     pub(super) fn not_included(&self) -> impl Iterator<Item = &SignerId> {
         self.losses.iter().filter(|loss| loss.cause == Cause::NotIncluded).map(|loss| &loss.signer)
     }
 
-    /// When a signer has rested. `None`: it never lost the lease for its votes.
+    /// When a signer has rested. `None`: it never lost the lease for its votes or its disk.
     ///
-    /// An idle signer has no votes that could show a repair. A failure shows in its session: it needs a probation.
+    /// An idle signer has no votes that could show a repair. Other failures show in its session, and need a probation.
     pub(super) fn rest_ends(&self, signer: &SignerId, rest: Duration) -> Option<Instant> {
-        let (earlier, newest) =
-            self.losses_of(signer).filter(|loss| loss.cause.is_about_votes()).enumerate().last()?;
+        let needs_rest = |loss: &&Loss| loss.cause.is_about_votes() || loss.cause == Cause::Unfit;
+        let (earlier, newest) = self.losses_of(signer).filter(needs_rest).enumerate().last()?;
         Some(newest.at + doubled(rest, earlier + 1))
     }
 

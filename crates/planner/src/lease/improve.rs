@@ -3,7 +3,9 @@
 //! Invariants: such a move needs a new trial of both places, except between agents, which take none. No fence is
 //! lifted: an identity lease and a lease with a reserved window move only after a complete drain.
 
-use super::{Cause, Decision, Drain, Evidence, Facts, Memory, Move, SignerTime, Stay, Trial, rank};
+use super::{
+    Cause, Decision, Drain, Evidence, Facts, Memory, Move, SignerTime, Stay, Trial, Wait, WaitReason, rank,
+};
 use crate::times::{
     ANSWER_MAX, DRAIN, MEASURE_AGAIN, PRIMARY_TRIAL_PAUSE, PROBATION, REST, SHORT_REST, doubled,
 };
@@ -67,7 +69,7 @@ fn leave_bad_place(facts: &Facts<'_>, memory: &Memory, trial: &Trial) -> Decisio
     }
 
     // Of those that are possible now, this is the first in the ranking.
-    match offers.into_iter().min_by_key(|offer| earliest(facts, memory, offer)) {
+    match offers.into_iter().min_by_key(|offer| wait_before(facts, memory, offer)) {
         Some(offer) => accept(facts, memory, trial, offer),
         None => Decision::Keep(Stay::NoBetterStandby(cause)),
     }
@@ -93,6 +95,8 @@ fn for_speed(facts: &Facts<'_>, memory: &Memory, trial: &Trial, standby: &Signer
     let (history, to) = (&memory.history, &standby.process.signer);
     let rest_ends = match facts.settings.backoff_ms {
         0 => None,
+        // The trial has shown that the standby makes the votes that the holder loses.
+        _ if is_urgent && is_always_slow => None,
         _ if is_urgent => history.rest_ends(to, SHORT_REST),
         _ => history.rest_ends(to, REST).max(history.probation_ends(to)),
     };
@@ -140,17 +144,17 @@ fn return_to(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, trial: Opti
 
     // The primary must have been well for a while, and longer after each relapse.
     let probation_ends = well_since + memory.history.probation_of(primary);
-    let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
     if facts.has_identity_lease() {
-        return return_to_agent(facts, memory, process.id, until);
+        return return_to_agent(facts, memory, process.id, probation_ends);
     }
+    let until = probation_ends.max(memory.history.rest_ends(primary, REST).unwrap_or(facts.now));
 
     let holder_takes_trials = matches!(facts.holder(), Some(holder) if holder.takes_trials);
     if !process.takes_trials || !holder_takes_trials {
         return Decision::Keep(Stay::NoTrials);
     }
     if until > facts.now {
-        return probation(facts, memory, until);
+        return probation(facts, memory, primary, until);
     }
 
     let trial = match trial {
@@ -180,14 +184,14 @@ fn return_to_agent(facts: &Facts<'_>, memory: &Memory, primary: &Holder, until: 
     let drain = Some(Drain { limit: facts.drain_limit(), must_finish: true });
     let step = Move { to: primary.clone(), cause, since: facts.now, evidence: None, drain };
     let offer = Offer { step, is_urgent: false, rest_ends: Some(until) };
-    match earliest(facts, memory, &offer) {
-        until if until > facts.now => Decision::Wait { cause, until },
-        _ => Decision::Move(offer.step),
+    match wait_before(facts, memory, &offer) {
+        Some(wait) => Decision::Wait { cause, to: primary.signer.clone(), wait },
+        None => Decision::Move(offer.step),
     }
 }
 
 /// A disk that stalls now and then passes one trial. So the last part of the wait is a series of trials.
-fn probation(facts: &Facts<'_>, memory: &Memory, until: Instant) -> Decision {
+fn probation(facts: &Facts<'_>, memory: &Memory, primary: &SignerId, until: Instant) -> Decision {
     let mut again_at = facts.now + (until - facts.now).saturating_sub(PROBATION);
     if let Some(trial) = &memory.trial {
         again_at = again_at.max(trial.ended + PRIMARY_TRIAL_PAUSE);
@@ -196,7 +200,8 @@ fn probation(facts: &Facts<'_>, memory: &Memory, until: Instant) -> Decision {
     if again_at <= facts.now {
         return Decision::Measure { cause: Cause::Primary };
     }
-    Decision::Probation { until, again_at: again_at.min(until), setback: memory.primary_setback.clone() }
+    let setback = memory.primary_setback.clone();
+    Decision::Probation { to: primary.clone(), until, again_at: again_at.min(until), setback }
 }
 
 /// A move that costs no vote.
@@ -213,9 +218,8 @@ fn gentle_move(
 
 fn accept(facts: &Facts<'_>, memory: &Memory, trial: &Trial, offer: Offer) -> Decision {
     let cause = offer.step.cause;
-    let until = earliest(facts, memory, &offer);
-    if until > facts.now {
-        return Decision::Wait { cause, until };
+    if let Some(wait) = wait_before(facts, memory, &offer) {
+        return Decision::Wait { cause, to: offer.step.to.signer, wait };
     }
     if facts.now > trial.ended + ANSWER_MAX {
         return Decision::Measure { cause };
@@ -223,15 +227,19 @@ fn accept(facts: &Facts<'_>, memory: &Memory, trial: &Trial, offer: Offer) -> De
     Decision::Move(offer.step)
 }
 
-fn earliest(facts: &Facts<'_>, memory: &Memory, offer: &Offer) -> Instant {
-    let backoff_ends = memory.history.backoff_ends(facts.settings, offer.is_urgent, facts.now);
-    let mut earliest = facts.now.max(backoff_ends.max(offer.rest_ends).unwrap_or(facts.now));
+/// The longest wait that has not ended.
+fn wait_before(facts: &Facts<'_>, memory: &Memory, offer: &Offer) -> Option<Wait> {
+    let backoff_ends =
+        memory.history.backoff_ends(facts.settings, false, facts.now).filter(|_| !offer.is_urgent);
 
     // A holder that is on time must not be drained without end. A slow one has little to lose.
-    if let Some((failed_at, count)) = memory.failed_drains
-        && offer.step.cause != Cause::Slow
-    {
-        earliest = earliest.max(failed_at + doubled(SHORT_REST, count));
-    }
-    earliest
+    let failed_drains = memory.failed_drains.filter(|_| offer.step.cause != Cause::Slow);
+    let pause_ends = failed_drains.map(|(failed_at, count)| failed_at + doubled(SHORT_REST, count));
+
+    let waits = [
+        WaitReason::Backoff.until(backoff_ends),
+        WaitReason::Rest.until(offer.rest_ends),
+        WaitReason::FailedDrain.until(pause_ends),
+    ];
+    waits.into_iter().flatten().max().filter(|wait| wait.until > facts.now)
 }

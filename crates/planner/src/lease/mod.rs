@@ -16,7 +16,7 @@ mod record;
 mod stall;
 mod trial;
 
-pub use decision::{Decision, Drain, Evidence, Move, Plan, Stay};
+pub use decision::{Decision, Drain, Evidence, Move, Plan, Stay, Wait, WaitReason};
 pub use facts::{Facts, Process};
 pub use health::{KeyHealth, KeyReport, Rhythm};
 pub use interlock_core::Cause;
@@ -30,7 +30,6 @@ pub use trial::{Measured, NodeLead, SignerTime, Trial};
 use crate::times::FIRST_SIGNER_WAIT;
 use failure::{Failure, Signals};
 use interlock_core::{Holder, KeyState};
-use std::time::Instant;
 
 /// Decides what happens with a lease now. Call [`Memory::observe`] with each change of the facts.
 pub fn plan(facts: &Facts<'_>, memory: &Memory) -> Plan {
@@ -73,18 +72,20 @@ fn replace(facts: &Facts<'_>, memory: &Memory, Failure { cause, since }: Failure
         return Decision::NoCandidate { cause };
     };
 
-    if let Some(until) = delayed_until(facts, memory, best.process, cause)
-        && until > facts.now
-    {
-        return Decision::Wait { cause, until };
+    let wait_of = |standby: &Standby<'_>| {
+        wait_before(facts, memory, standby.process, cause).filter(|wait| wait.until > facts.now)
+    };
+    let next = standbys.iter().find(|standby| wait_of(standby).is_none()).unwrap_or(best);
+    match wait_of(next) {
+        Some(wait) => Decision::Wait { cause, to: next.process.signer.clone(), wait },
+        None => Decision::Move(Move { to: next.process.clone(), cause, since, evidence: None, drain: None }),
     }
-
-    Decision::Move(Move { to: best.process.clone(), cause, since, evidence: None, drain: None })
 }
 
-fn delayed_until(facts: &Facts<'_>, memory: &Memory, to: &Holder, cause: Cause) -> Option<Instant> {
+/// A wait only delays a move that gains nothing.
+fn wait_before(facts: &Facts<'_>, memory: &Memory, to: &Holder, cause: Cause) -> Option<Wait> {
     if let Some(since) = memory.first_awaited_since {
-        return Some(since + FIRST_SIGNER_WAIT);
+        return WaitReason::FirstSigner.until(Some(since + FIRST_SIGNER_WAIT));
     }
 
     // A backoff is for a lease that moves back and forth. A process that has ended or restarted does not return.
@@ -92,5 +93,20 @@ fn delayed_until(facts: &Facts<'_>, memory: &Memory, to: &Holder, cause: Cause) 
     if is_restart || cause.holder_ended() {
         return None;
     }
-    memory.history.backoff_ends(facts.settings, cause.stops_signing(), facts.now)
+
+    // The validator of an identity lease shows no requests, so each moment may cost a vote.
+    if facts.has_identity_lease() {
+        return None;
+    }
+
+    let backoff_ends = |is_urgent| memory.history.backoff_ends(facts.settings, is_urgent, facts.now);
+    let mut rescuers = memory.unsigned.iter().flat_map(|unsigned| unsigned.rescuers(facts));
+    if !rescuers.any(|rescuer| rescuer.id == to) {
+        return WaitReason::Backoff.until(backoff_ends(cause.stops_signing()));
+    }
+
+    // If the guard cluster or the key store refuses all signers, the lease would move in each block.
+    let signed_at = facts.processes.iter().filter_map(|process| process.health?.signed_at).max();
+    let is_in_vain = memory.history.has_stalled_since(&to.signer, signed_at.unwrap_or(facts.watching_since));
+    WaitReason::Tried.until(backoff_ends(true).filter(|_| is_in_vain))
 }

@@ -71,6 +71,67 @@ fn after_any_sequence_a_key_comes_to_rest_where_it_loses_no_votes() {
     }
 }
 
+/// Bug: after eight crashes, a hung holder kept its lease for minutes. Two signers that flapped in turn lost blocks.
+///
+/// Each fault is compared with a planner that has the same history, but no waits from then on.
+#[test]
+fn after_any_history_a_wait_costs_no_vote() {
+    let faults = [
+        "dies",
+        "is cut off",
+        "is not healthy",
+        "loses its node",
+        "has a hung node",
+        "has a slow disk",
+        "has a late node",
+    ];
+    for seed in seeds() {
+        let (mut world, mut random) = started(seed, &BLOCKS_MS);
+        if random.one_in(2) {
+            world.command("gamma dies");
+        }
+        for _ in 0..random.below(16) {
+            let holder = world.holder().to_owned();
+            world.command(&format!("{holder} {}", pick(&mut random, &faults)));
+
+            let mut eager = world.replayed(seed);
+            let run = format!("run {} blocks", 2 + random.below(7));
+            world.command(&run);
+            eager.command("no waits");
+            eager.command(&run);
+            assert!(world.lost <= eager.lost, "{}\nwithout waits:\n{}", world.transcript, eager.transcript);
+
+            world.command(&format!("{holder} is reachable again"));
+            world.command(&format!("{holder} is repaired"));
+            world.command(&format!("run {} blocks", 1 + random.below(3)));
+        }
+    }
+}
+
+/// Either no signer can sign, or no validator node asks.
+#[test]
+fn a_lease_moves_less_than_without_waits_while_no_move_gains_a_vote() {
+    for seed in seeds() {
+        let is_halted = seed % 2 == 0;
+        let [ours, eager] = ["", "no waits"].map(|setting| {
+            let (mut world, _) = started(seed, &BLOCKS_MS[..2]);
+            world.command(setting);
+            let fault = if is_halted { "has a hung node" } else { "has a hung key store" };
+            NAMES.iter().for_each(|name| world.command(&format!("{name} {fault}")));
+            for _ in 0..20 {
+                let holder = world.holder().to_owned();
+                if is_halted {
+                    world.command(&format!("{holder} is cut off"));
+                }
+                world.command("run 4 blocks");
+                world.command(&format!("{holder} is reachable again"));
+            }
+            world
+        });
+        assert!(ours.lost <= eager.lost && ours.moves * 3 < eager.moves * 2, "{}", ours.transcript);
+    }
+}
+
 /// The world judges each move: a holder that runs is stopped first, and only for a ready standby.
 #[test]
 fn an_identity_lease_returns_to_its_primary_and_leaves_a_running_holder_only_by_its_stop() {
@@ -183,7 +244,7 @@ fn a_lease_that_loses_no_votes_returns_to_a_failed_signer_later_each_time() {
 
         for wait_ms in [60_000, 120_000, 240_000] {
             let failed_ms = world.now_ms;
-            let failure = pick(&mut random, &["dies", "is cut off", "is not healthy", "has a hung node"]);
+            let failure = pick(&mut random, &["dies", "is cut off", "loses its node", "has a hung node"]);
             world.command(&format!("alpha {failure}"));
             world.command("run 2 blocks");
             assert_eq!(world.holder(), "beta", "{}", world.transcript);
@@ -201,6 +262,23 @@ fn a_lease_that_loses_no_votes_returns_to_a_failed_signer_later_each_time() {
             world.command("run 3 blocks");
         }
     }
+}
+
+/// Bug: a disk that had failed got its lease back after one minute, and a slow one after ten.
+#[test]
+fn a_failed_disk_gets_its_lease_back_no_sooner_than_a_slow_one() {
+    let [failed_ms, slow_ms] = ["is not healthy", "has a slow disk"].map(|fault| {
+        let (mut world, _) = started(0, &[6_000]);
+        for line in ["primary alpha", &format!("alpha {fault}"), "run 3 blocks", "alpha is repaired"] {
+            world.command(line);
+        }
+        while world.holder() != "alpha" {
+            assert!(world.now_ms < 3_600_000, "{}", world.transcript);
+            world.command("run 1 blocks");
+        }
+        world.now_ms
+    });
+    assert!(failed_ms + 3 * 6_000 >= slow_ms && slow_ms > 600_000, "{failed_ms} {slow_ms}");
 }
 
 #[test]

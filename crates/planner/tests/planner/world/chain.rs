@@ -29,6 +29,8 @@ pub(super) enum Fault {
     /// Late enough for the node of a standby to wait, but no vote is lost.
     LaggingNode,
     HungNode,
+    /// It looks ready, but signs nothing.
+    HungKeyStore,
     EarlyPrecommits,
 }
 
@@ -79,6 +81,10 @@ impl Place {
             was_fast: true,
             stalls: Vec::new(),
         }
+    }
+
+    fn can_sign(&self) -> bool {
+        self.report.fit && self.fault != Some(Fault::HungKeyStore)
     }
 
     pub(super) fn forget_waits(&mut self) {
@@ -178,7 +184,7 @@ impl World {
             match place.open {
                 Some(_) if place.is_signing => {}
                 Some((position, _)) if Some(position) <= self.signed => self.answer(index),
-                Some((position, _)) if self.holds(place) && !is_moving => {
+                Some((position, _)) if self.holds(place) && !is_moving && place.can_sign() => {
                     self.after(self.sync_ms(place).max(self.commit_ms), Event::Signed(index, position));
                     self.places[index].is_signing = true;
                     self.places[index].report.waiting = None;

@@ -15,6 +15,13 @@ fn index_of(name: &str) -> usize {
 }
 
 impl World {
+    /// Another world with the same commands so far.
+    pub(crate) fn replayed(&self, seed: u64) -> Self {
+        let mut world = Self::new(seed);
+        self.transcript.lines().filter(|line| !line.starts_with(' ')).for_each(|line| world.command(line));
+        world
+    }
+
     pub(crate) fn command(&mut self, line: &str) {
         self.transcript += &format!("{line}\n");
         match line.split_whitespace().collect::<Vec<_>>()[..] {
@@ -37,6 +44,7 @@ impl World {
                 self.agents = Some(if conduct == "obey" { Agents::Obey } else { Agents::Ignore });
                 self.record.policy.lease_ttl_ms = Some(TTL_MS);
             }
+            ["no", "waits"] => self.settings.backoff_ms = 0,
             ["pause"] => self.is_paused = true,
             ["resume"] => self.is_paused = false,
             ["primary", name] => self.primary = Some(process(name).signer),
@@ -68,10 +76,15 @@ impl World {
                 *place = Place::new(place.id.clone(), now);
                 place.fault = fault;
             }
+            "is reachable again" if matches!(place.life, Life::CutOff(_)) => place.life = Life::Up,
+            "is reachable again" => {}
             "is not healthy" => place.report.fit = false,
+            "loses its node" => {
+                (place.report.node_connected, place.fault) = (false, Some(Fault::HungNode));
+            }
             "is repaired" => {
                 place.fault = None;
-                place.report.fit = true;
+                (place.report.fit, place.report.node_connected) = (true, true);
                 self.in_maintenance.retain(|signer| *signer != place.id.signer);
                 if place.life != Life::Up {
                     self.strike(index, "restarts");
@@ -82,6 +95,7 @@ impl World {
             "has bad peers" => place.fault = Some(Fault::BadPeers),
             "has a late node" => place.fault = Some(Fault::LateNode),
             "has a lagging node" => place.fault = Some(Fault::LaggingNode),
+            "has a hung key store" => place.fault = Some(Fault::HungKeyStore),
             "has a hung node" => place.fault = Some(Fault::HungNode),
             "precommits early" => place.fault = Some(Fault::EarlyPrecommits),
             _ => panic!("unknown event: {event}"),
