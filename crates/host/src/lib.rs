@@ -15,6 +15,7 @@ pub mod credentials;
 mod hangup;
 mod mailbox;
 mod mutex;
+mod names;
 mod net;
 mod random;
 #[cfg(feature = "simulation")]

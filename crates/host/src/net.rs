@@ -1,17 +1,17 @@
 //! Listeners and connections.
 
+use crate::names::NAMES;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use rustix::io::Errno;
 use rustix::net::sockopt::set_ipv6_v6only;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::{Semaphore, oneshot};
 
 /// An open connection.
 #[derive(Debug)]
@@ -19,35 +19,6 @@ pub struct Stream(TcpStream);
 
 #[derive(Debug)]
 pub struct Listener(TcpListener);
-
-/// Most simultaneous name lookups. A lookup without an answer blocks its thread long after its caller has given up. The
-/// signer needs threads of the same pool to write its watermarks.
-const LOOKUPS_MAX: usize = 64;
-static LOOKUPS: Semaphore = Semaphore::const_new(LOOKUPS_MAX);
-
-async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(address) = host.parse::<IpAddr>() {
-        return Ok(vec![SocketAddr::new(address, port)]);
-    }
-    let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
-    let host = host.to_owned();
-    on_own_thread(move || {
-        let _until_answered = permit;
-        (host.as_str(), port).to_socket_addrs().map(Iterator::collect)
-    })
-    .await
-}
-
-/// Runs a lookup on its own thread. A process that ends waits for the threads of its runtime, and a lookup can hang for
-/// half a minute if the DNS servers do not answer.
-async fn on_own_thread<T: Send + 'static>(
-    look_up: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    let (answer, answered) = oneshot::channel();
-    let work = move || drop(answer.send(look_up()));
-    std::thread::Builder::new().name("lookup".to_owned()).spawn(work)?;
-    answered.await.map_err(io::Error::other)?
-}
 
 /// How long an address is tried alone before the next one is tried too. Otherwise, one unreachable address could use up
 /// the caller's time. This happens with IPv6 addresses if only IPv4 works.
@@ -83,9 +54,12 @@ pub fn closes_unconfirmed() -> bool {
 }
 
 impl Stream {
-    /// Connects to a host by name or literal address.
-    pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
-        connect_to_any(resolve(host, port).await?, TcpStream::connect).await.map(Stream)
+    /// Connects to a host by name or literal address. The caller gives up after `patience`. A lookup fails a little
+    /// earlier, so that the error names it.
+    pub async fn connect(host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
+        let addresses = NAMES.resolve(host, patience * 9 / 10).await?;
+        let addresses = addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect();
+        connect_to_any(addresses, TcpStream::connect).await.map(Stream)
     }
 
     /// Sends small writes immediately.
@@ -197,30 +171,6 @@ mod tests {
     use super::*;
     use std::future::pending;
     use std::process::Command;
-    use std::time::Duration;
-    use tokio::time::timeout;
-
-    #[tokio::test]
-    async fn lookups_that_hang_are_bounded_and_hold_no_address_up() {
-        let hang = LOOKUPS.acquire_many(LOOKUPS_MAX as u32).await.unwrap();
-        let address = resolve("::1", 7).await.unwrap();
-        assert_eq!(address, [SocketAddr::new("::1".parse().unwrap(), 7)]);
-        assert!(timeout(Duration::from_millis(20), resolve("localhost", 7)).await.is_err());
-        drop(hang);
-        assert!(!resolve("localhost", 7).await.unwrap().is_empty());
-    }
-
-    /// Bug: while the DNS servers did not answer, each command and each stop of a service took 10 seconds.
-    #[test]
-    fn a_lookup_that_hangs_does_not_hold_up_the_end_of_the_process() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let (_dns_server, silence) = std::sync::mpsc::channel::<()>();
-        let hang = on_own_thread(move || silence.recv().map_err(io::Error::other));
-        assert!(runtime.block_on(async { timeout(Duration::from_millis(20), hang).await }).is_err());
-        let began = std::time::Instant::now();
-        runtime.shutdown_timeout(Duration::from_secs(30));
-        assert!(began.elapsed() < Duration::from_secs(20));
-    }
 
     /// Bug: `[::]` did not accept IPv4 connections if the system separates the two.
     #[tokio::test]

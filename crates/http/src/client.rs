@@ -6,7 +6,9 @@ use crate::trust::{ClientCertificate, connector};
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
-use hyper::header::{CONNECTION, DATE, HOST, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT};
+use hyper::header::{
+    CONNECTION, DATE, HOST, HeaderMap, HeaderName, HeaderValue, LOCATION, RETRY_AFTER, USER_AGENT,
+};
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use interlock_host::{Mutex, Stream};
@@ -119,6 +121,8 @@ pub struct Answer {
     pub status: StatusCode,
     /// The server asks for this pause before the next request.
     pub retry_after: Option<Duration>,
+    /// The server of a redirect, such as `https://HOST`. Its path can have a secret.
+    pub moved_to: Option<String>,
     /// The complete body, or an error. The status is valid even without the body.
     pub body: Result<Bytes, HttpError>,
 }
@@ -188,6 +192,7 @@ impl Client {
             timeout_at(until, self.ask(request)).await.unwrap_or_else(|_| Err(late()))?;
         let status = answer.status();
         let retry_after = retry_after(answer.headers());
+        let moved_to = moved_to(answer.headers());
         let body = Limited::new(answer.into_body(), self.answer_bytes_max).collect();
         let body = match timeout_at(until, body).await {
             Ok(Ok(body)) => Ok(body.to_bytes()),
@@ -197,7 +202,7 @@ impl Client {
         if self.reuse && body.is_ok() {
             self.idle.lock().push((connection, Instant::now()));
         }
-        Ok(Answer { status, retry_after, body })
+        Ok(Answer { status, retry_after, moved_to, body })
     }
 
     /// Sends a request that changes the protocol of a new connection. The caller limits all that follows.
@@ -255,7 +260,7 @@ impl Client {
         let connect = async {
             Ok::<_, Box<dyn Error + Send + Sync>>(match route {
                 Route::Direct => self.connect_directly().await?,
-                Route::Proxy => self.start(proxy.tunnel(&self.target).await?).await?,
+                Route::Proxy => self.start(proxy.tunnel(&self.target, self.timeout).await?).await?,
             })
         };
         let outcome = timeout_at(until, connect).await.unwrap_or_else(|_| Err("no answer".into()));
@@ -272,8 +277,9 @@ impl Client {
     }
 
     async fn connect_directly(&self) -> Result<Connection, HttpError> {
-        let stream =
-            Stream::connect(&self.target.host, self.target.port).await.map_err(HttpError::Connect)?;
+        let stream = Stream::connect(&self.target.host, self.target.port, self.timeout)
+            .await
+            .map_err(HttpError::Connect)?;
         // A request is a single write, and a caller waits for the answer. So a delay to collect more data is useless.
         stream.set_nodelay(true).map_err(HttpError::Connect)?;
         self.start(stream).await
@@ -319,6 +325,12 @@ impl Client {
             }
         }
     }
+}
+
+fn moved_to(headers: &HeaderMap) -> Option<String> {
+    let address = hyper::Uri::try_from(headers.get(LOCATION)?.as_bytes()).ok()?;
+    let port = address.port().map(|port| format!(":{port}")).unwrap_or_default();
+    Some(format!("{}://{}{port}", address.scheme()?, address.host()?))
 }
 
 /// The pause that the header `Retry-After` asks for. The header has seconds, or a date by the clock of the server.

@@ -116,7 +116,7 @@ async fn who_asks_once_leaves_no_connection_open() {
 async fn an_error_and_a_redirect_are_answers_and_a_long_one_has_a_status() {
     const CHUNKED: &str =
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n3\r\ncde\r\n0\r\n\r\n";
-    const ELSEWHERE: &str = "HTTP/1.1 302 x\r\nLocation: /y\r\nRetry-After: 7\r\nContent-Length: 0\r\n\r\n";
+    const ELSEWHERE: &str = "HTTP/1.1 302 x\r\nLocation: https://new.example/secret\r\nRetry-After: 7\r\nContent-Length: 0\r\n\r\n";
     const LONG: &str = "HTTP/1.1 503 x\r\nContent-Length: 9\r\n\r\n123456789";
     const WITHOUT_LENGTH: &str = "HTTP/1.0 200 OK\r\n\r\nall";
     const CUT_OFF: &str = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n123";
@@ -126,6 +126,7 @@ async fn an_error_and_a_redirect_are_answers_and_a_long_one_has_a_status() {
     assert_eq!(body(&client).await.unwrap(), "abcde");
     let elsewhere = client.send(Request::get("/x")).await.unwrap();
     assert_eq!((elsewhere.status.as_u16(), elsewhere.retry_after), (302, Some(Duration::from_secs(7))));
+    assert_eq!(elsewhere.moved_to.as_deref(), Some("https://new.example"));
     let long = client.send(Request::get("/x")).await.unwrap();
     assert_eq!(long.status.as_u16(), 503);
     assert!(matches!(long.body, Err(HttpError::TooLong { max: 8 })), "{:?}", long.body);

@@ -54,8 +54,9 @@ impl Proxy {
     pub(crate) async fn tunnel(
         &self,
         server: &Target,
+        patience: std::time::Duration,
     ) -> Result<TokioIo<Upgraded>, Box<dyn Error + Send + Sync>> {
-        let stream = Stream::connect(&self.address.host, self.address.port).await?;
+        let stream = Stream::connect(&self.address.host, self.address.port, patience).await?;
         stream.set_nodelay(true)?;
         let (mut requests, connection) = http1::handshake(TokioIo::new(stream)).await?;
         let _exchange = JoinSet::from_iter([connection.with_upgrades()]);

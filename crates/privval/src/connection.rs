@@ -62,7 +62,7 @@ impl Connection {
         let connect = async {
             match address {
                 Address::Tcp { host, port, .. } | Address::Noise { host, port, .. } => {
-                    host::Stream::connect(host, *port).await.map(RawStream::Tcp)
+                    host::Stream::connect(host, *port, timeout).await.map(RawStream::Tcp)
                 }
                 Address::Unix { path } => UnixStream::connect(path).await.map(RawStream::Unix),
             }

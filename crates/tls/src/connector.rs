@@ -20,6 +20,9 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tower_service::Service;
 
+/// The shortest time that a channel gives a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Connects to the server with one name, at any address.
 #[derive(Debug, Clone)]
 pub struct Connector {
@@ -99,7 +102,7 @@ impl Connector {
         let (host, port) =
             host_and_port(&address).ok_or_else(|| invalid("the address has no host or no port"))?;
 
-        let stream = Stream::connect(host, port).await?;
+        let stream = Stream::connect(host, port, CONNECT_TIMEOUT).await?;
         stream.set_nodelay(true)?;
         if let Some(limit) = self.unconfirmed_max {
             stream.set_unconfirmed_max(limit)?;

@@ -217,6 +217,12 @@ impl CometNode {
             StatusCode::NOT_FOUND => {
                 return Err("HTTP status 404: give the RPC address without a path".to_owned());
             }
+            other if let Some(server) = answer.moved_to.as_ref().filter(|_| other.is_redirection()) => {
+                return Err(format!(
+                    "HTTP status {}: it has moved to {server}; use that address",
+                    other.as_u16()
+                ));
+            }
             other => return Err(format!("HTTP status {}", other.as_u16())),
         }
         answer.body.map_err(|error| error.to_string())

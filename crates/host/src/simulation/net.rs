@@ -35,9 +35,9 @@ trait Connection: AsyncRead + AsyncWrite + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection for S {}
 
 impl Stream {
-    pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
+    pub async fn connect(host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
         if !is_inside() {
-            return real::Stream::connect(host, port).await.map(Self::Real);
+            return real::Stream::connect(host, port, patience).await.map(Self::Real);
         }
         let connected = turmoil::net::TcpStream::connect((host, port)).await;
         if connected.is_err() {
