@@ -420,7 +420,7 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     );
     assert_eq!(
         (key.outages[0].cause.as_deref(), found.changes[0].what.kind),
-        (Some("a fault that led to a failover (session closed)"), "copy-seen")
+        (Some("a fault that led to a failover (the signer had stopped)"), "copy-seen")
     );
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Lines end with a line feed alone, because the filter of all output escapes a carriage return.
 
-use super::document::{Covers, Document, KeySummary, Line, ValidatorLine};
+use super::document::{Covers, Document, KeySummary, Line, OUTAGES_TITLE, ValidatorLine};
 use interlock_health::uptime::Counts;
 
 const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text\n";
@@ -33,7 +33,8 @@ pub(super) fn render(document: &Document) -> String {
     for key in &document.keys {
         csv.extend(key.days.iter().map(|(date, counts)| row("Day", &key.name, date, *counts, "")));
     }
-    for (title, lines) in &document.lists {
+    let lists = document.lists.iter().map(|(title, lines)| (*title, lines));
+    for (title, lines) in [(OUTAGES_TITLE, &document.outages)].into_iter().chain(lists) {
         csv.extend(lines.iter().map(|Line { time, key, text }| row(title, key, time, None, text)));
     }
     csv

@@ -2,6 +2,7 @@
 
 use super::collect::{Collected, Place, Placed};
 use super::entry::MoveCause;
+use super::joined::{Loss, join};
 use super::outage::Outage;
 use super::period::{Period, rfc3339};
 use super::timeline::Span;
@@ -14,6 +15,7 @@ use interlock_health::uptime::Counts;
 /// A longer period shows only its last days one by one.
 const DAYS_MAX: u64 = 400;
 const BULK_MIN: usize = 10;
+const NAMES_MAX: usize = 100;
 const MINUTE: usize = "2026-12-31 18:00".len();
 
 pub(super) struct Document {
@@ -23,9 +25,15 @@ pub(super) struct Document {
     /// Why the records cannot be trusted for the whole period.
     pub(super) warning: Option<String>,
     pub(super) keys: Vec<KeySummary>,
+    /// Of each single key, for programs.
+    pub(super) outages: Vec<Line>,
+    /// The same for people.
+    pub(super) joined_outages: Vec<Line>,
     /// Each with its title.
-    pub(super) lists: [(&'static str, Vec<Line>); 5],
+    pub(super) lists: [(&'static str, Vec<Line>); 4],
 }
+
+pub(super) const OUTAGES_TITLE: &str = "Outages and unknown times";
 
 pub(super) struct KeySummary {
     pub(super) name: String,
@@ -81,11 +89,10 @@ impl Document {
             chain_id: key.chain_id.as_deref().unwrap_or("unknown").to_owned(),
             covers: Covers::Address(key.validator_address.as_deref().unwrap_or("unknown").to_owned()),
             range: range_text("blocks", key.heights),
-            result: judge(
-                key.total,
-                target,
-                warning.is_some() || key.gaps.iter().any(|gap| gap.heights.is_none()),
-            ),
+            result: match warning {
+                None if key.gaps.iter().any(|gap| gap.heights.is_none()) => judge_estimate(key, target),
+                _ => judge(key.total, target, warning.is_some()),
+            },
             total: key.total,
             days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),
         };
@@ -106,7 +113,6 @@ impl Document {
         }
 
         let lists = [
-            ("Outages and unknown times", all_outages(found)),
             ("Failovers", moves(found, false)),
             ("Drills", moves(found, true)),
             ("Changes", changes(found)),
@@ -114,7 +120,9 @@ impl Document {
         ];
         let [from, to] = [period.from_ms, period.to_ms].map(|ms| short_time(&rfc3339(ms)));
         let warning = warning.or_else(|| found.wrong_clock.clone());
-        Self { from, to, target, warning, keys, lists }
+        let mut joined_outages = join(found.uptime.iter().flat_map(losses).collect());
+        joined_outages.extend(found.ethereum.iter().flat_map(set_outages));
+        Self { from, to, target, warning, keys, outages: all_outages(found), joined_outages, lists }
     }
 }
 
@@ -126,6 +134,15 @@ fn judge(total: Counts, target: f64, is_incomplete: bool) -> TargetResult {
         TargetResult::Met
     } else {
         TargetResult::Unproven
+    }
+}
+
+/// An estimate proves no success. But the target is missed if twice as many unseen blocks, all signed, would not help.
+fn judge_estimate(key: &Uptime, target: f64) -> TargetResult {
+    let generous = Counts { unknown: key.total.unknown.saturating_add(key.unknown_estimated), ..key.total };
+    match generous.percent_at_most() {
+        Some(most) if most < target => TargetResult::Missed,
+        _ => TargetResult::Unproven,
     }
 }
 
@@ -167,7 +184,8 @@ pub(super) fn validator_line(validator: &ValidatorUptime) -> ValidatorLine {
 }
 
 pub(super) fn all_outages(found: &Collected) -> Vec<Line> {
-    found.uptime.iter().flat_map(outages).chain(found.ethereum.iter().flat_map(set_outages)).collect()
+    let of_keys = found.uptime.iter().flat_map(losses).map(|loss| loss.line);
+    of_keys.chain(found.ethereum.iter().flat_map(set_outages)).collect()
 }
 
 fn set_outages(set: &ValidatorSet) -> Vec<Line> {
@@ -194,7 +212,7 @@ fn set_outages(set: &ValidatorSet) -> Vec<Line> {
 }
 
 /// The outages, and the other times without a signature of this cluster.
-fn outages(key: &Uptime) -> Vec<Line> {
+fn losses(key: &Uptime) -> Vec<Loss> {
     let line = |heights: Option<[u64; 2]>, from: &str, text: String| {
         let blocks = match heights {
             Some([first, last]) if first == last => format!("Block {first}"),
@@ -208,13 +226,20 @@ fn outages(key: &Uptime) -> Vec<Line> {
         }
     };
 
-    let mut lines = Vec::new();
-    for Outage { heights, from, to, jailed, cause, .. } in &key.outages {
+    let count = |[first, last]: [u64; 2]| last - first + 1;
+    let mut losses = Vec::new();
+    for Outage { heights, from, to, jailed, cause, cause_kind, span_ms } in &key.outages {
         let mut text = "missed".to_owned();
         text.extend((*jailed > 0).then(|| format!(", {jailed} of them in jail")));
         text.extend((from != to).then(|| format!(", until {}", short_time(to))));
         text += &format!(". Cause: {}", cause.as_deref().unwrap_or("none recorded"));
-        lines.push(line(Some(*heights), from, text));
+        losses.push(Loss {
+            line: line(Some(*heights), from, text),
+            span_ms: span_ms.clone(),
+            blocks: Some(count(*heights)),
+            what: "missed",
+            cause: *cause_kind,
+        });
     }
     for gap in &key.gaps {
         let what = match gap.outcome {
@@ -223,10 +248,25 @@ fn outages(key: &Uptime) -> Vec<Line> {
             "unknown" => "not observed",
             _ => continue,
         };
-        lines.push(line(gap.heights, &gap.from, format!("{what}, until {}", short_time(&gap.to))));
+        let line = line(gap.heights, &gap.from, format!("{what}, until {}", short_time(&gap.to)));
+        losses.push(Loss {
+            line,
+            span_ms: gap.span_ms.clone(),
+            blocks: gap.heights.map(count),
+            what,
+            cause: None,
+        });
     }
-    lines.sort_by(|one, other| one.time.cmp(&other.time));
-    lines
+    losses.sort_by_key(|loss| *loss.span_ms.start());
+    losses
+}
+
+/// Ethereum keys can be thousands.
+pub(super) fn name_list(names: &[&str]) -> String {
+    match names.split_at_checked(NAMES_MAX) {
+        Some((first, more)) if !more.is_empty() => format!("{} and {} more", first.join(", "), more.len()),
+        _ => names.join(", "),
+    }
 }
 
 /// A command for many keys is one line.
@@ -237,7 +277,10 @@ fn join_bulk(lines: &[Line]) -> Vec<Line> {
     }) {
         match same.len() {
             ..BULK_MIN => joined.extend_from_slice(same),
-            count => joined.push(Line { key: format!("{count} keys"), ..same[0].clone() }),
+            count => {
+                let names: Vec<&str> = same.iter().map(|line| line.key.as_str()).collect();
+                joined.push(Line { key: format!("{count} keys: {}", name_list(&names)), ..same[0].clone() });
+            }
         }
     }
     joined
@@ -251,7 +294,7 @@ fn moves(found: &Collected, wants_drills: bool) -> Vec<Line> {
                 to if to == from => format!("Signing resumed on {to}"),
                 to => format!("Signing moved from {from} to {to}"),
             };
-            line(place, &text, what.by.as_deref(), what.reason.as_deref())
+            line(place, &text, what.by.as_deref(), what.fault.or(what.reason.as_deref()))
         }
         None => line(place, &format!("Signing began on {}", what.to), None, None),
     };
@@ -314,7 +357,7 @@ fn line(place: &Place, what: &str, by: Option<&str>, reason: Option<&str>) -> Li
 }
 
 /// `2026-12-31 18:00:00`, from RFC 3339.
-fn short_time(time: &str) -> String {
+pub(super) fn short_time(time: &str) -> String {
     time.split('.').next().unwrap_or(time).replace('T', " ")
 }
 

@@ -36,7 +36,7 @@ fn an_outage_over_midnight_is_one_line_and_counts_on_both_days() {
     assert_eq!((days.len(), days[0].missed, days[1].missed, days[2].missed), (28, 3, 7, 0));
     assert!(days.iter().all(|day| day.signed + day.missed + day.jailed == PER_DAY));
 
-    let [outage] = &document.lists[0].1[..] else { panic!("one outage") };
+    let [outage] = &document.joined_outages[..] else { panic!("one outage") };
     assert_eq!(
         outage.text,
         "13 blocks (1437 to 1449) missed, 3 of them in jail, until 2027-02-02 00:09:00. Cause: the votes were signed, but did not reach the blocks"
@@ -69,13 +69,32 @@ fn the_target_is_met_only_if_the_blocks_prove_it() {
     }
 }
 
+/// Bug: a report during an outage said "not proven", although no outcome of the unseen blocks could meet the target.
+#[test]
+fn a_target_that_the_unseen_blocks_cannot_save_is_missed() {
+    for (missed, result) in [(100..108, TargetResult::Unproven), (100..200, TargetResult::Missed)] {
+        let mut document = month("val", |height| match height {
+            40_000.. => None,
+            _ if missed.contains(&height) => Some(Outcome::Missed),
+            _ => Some(Outcome::Signed),
+        });
+        assert_eq!(document.keys[0].result, result);
+
+        document.keys.append(&mut month("other", |_| Some(Outcome::Signed)).keys);
+        let page = html::render(&document);
+        let (summary, _) = page.split_once("<section>").unwrap();
+        assert!(summary.contains("1 of 2 met the target") && summary.contains(":</b> val ("), "{summary}");
+    }
+}
+
 #[test]
 fn text_of_users_stays_text() {
     let hostile = "=1,\"<img>&;\"@x";
     let mut document = month(hostile, |_| Some(Outcome::Missed));
     document.keys[0].chain_id = hostile.to_owned();
     document.warning = Some(hostile.to_owned());
-    document.lists[0].1[0].text = hostile.to_owned();
+    document.outages[0].text = hostile.to_owned();
+    document.joined_outages[0].text = hostile.to_owned();
 
     let page = html::render(&document);
     assert!(!page.contains("<img") && page.matches("&lt;img>&amp;").count() == 5, "{page}");

@@ -66,6 +66,9 @@ pub(super) struct Move {
     pub(super) reason: Option<String>,
     /// What the operator stated about the old holder.
     pub(super) fenced: Option<String>,
+    /// Why the lease moved automatically, in the words of a customer.
+    #[serde(skip)]
+    pub(super) fault: Option<&'static str>,
 }
 
 impl Entry {
@@ -130,7 +133,16 @@ impl Entry {
 
 fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> Move {
     let Action::Handover { reason, grounds, .. } = action else {
-        return Move { cause: MoveCause::Free, from, to, epoch, by: None, reason: None, fenced: None };
+        return Move {
+            cause: MoveCause::Free,
+            from,
+            to,
+            epoch,
+            by: None,
+            reason: None,
+            fenced: None,
+            fault: None,
+        };
     };
     let (by, text) = split_author(reason);
     let text = text.strip_suffix(DRILL_MARK).unwrap_or(&text).to_owned();
@@ -143,7 +155,27 @@ fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> 
         Some(Grounds::Fenced(attestation)) => Some(split_author(attestation).1),
         Some(Grounds::Automatic) | None => None,
     };
-    Move { cause, from, to, epoch, by, reason: Some(text), fenced }
+    let fault = match action.move_cause() {
+        Some(interlock_core::MoveCause::Automatic(cause)) => Some(fault_text(cause)),
+        _ => None,
+    };
+    Move { cause, from, to, epoch, by, reason: Some(text), fenced, fault }
+}
+
+fn fault_text(cause: interlock_core::Cause) -> &'static str {
+    use interlock_core::Cause;
+    match cause {
+        Cause::NoHolder | Cause::NoSigner => "no signer was active",
+        Cause::SessionClosed => "the signer had stopped",
+        Cause::HeartbeatsMissed => "the signer was unreachable",
+        Cause::Unfit => "the signer's disk, key or validator had failed",
+        Cause::NodeGone => "the validator node had disconnected",
+        Cause::CatchingUp => "the validator node was behind its chain",
+        Cause::Stalled => "the signer had stopped signing",
+        Cause::Slow => "the signer was too slow",
+        Cause::NotIncluded => "its votes did not reach the blocks",
+        Cause::Primary => "return to the preferred signer",
+    }
 }
 
 fn names(signers: &[SignerId]) -> Option<String> {

@@ -1,10 +1,12 @@
 //! A report as one HTML file, which needs no network and no script.
 
-use super::document::{Covers, Document, KeySummary, Line, TargetResult, ValidatorLine};
+use super::document::{
+    Covers, Document, KeySummary, Line, OUTAGES_TITLE, TargetResult, ValidatorLine, name_list,
+};
 use interlock_health::uptime::Counts;
 
 pub(super) fn render(document: &Document) -> String {
-    let Document { from, to, target, warning, keys, lists } = document;
+    let Document { from, to, target, warning, keys, outages: _, joined_outages, lists } = document;
     let mut body =
         format!("<p class=soft>From {from} to {to}. All times are UTC. The target is {target} %.</p>\n");
     if let Some(warning) = warning {
@@ -13,9 +15,11 @@ pub(super) fn render(document: &Document) -> String {
     if keys.is_empty() {
         body += "<p>No uptime was recorded in this period.</p>\n";
     }
+    body += &overview(keys);
     body.extend(keys.iter().map(|key| summary(key, *target)));
 
-    for (title, lines) in lists {
+    let lists = lists.iter().map(|(title, lines)| (*title, lines));
+    for (title, lines) in [(OUTAGES_TITLE, joined_outages)].into_iter().chain(lists) {
         body += &format!("<h2>{title}</h2>\n");
         if lines.is_empty() {
             body += "<p class=soft>None recorded.</p>\n";
@@ -33,6 +37,27 @@ pub(super) fn render(document: &Document) -> String {
         }
     }
     include_str!("report.html").replace("{body}", &body)
+}
+
+/// The report of a single validator begins with its result anyway.
+fn overview(keys: &[KeySummary]) -> String {
+    if keys.len() < 2 {
+        return String::new();
+    }
+    let with = |result| keys.iter().filter(move |key| key.result == result);
+    let mut text = format!("<h2>{} of {} met the target</h2>\n", with(TargetResult::Met).count(), keys.len());
+
+    for (result, class, title) in
+        [(TargetResult::Missed, "bad", "Target missed"), (TargetResult::Unproven, "soft", "Not proven")]
+    {
+        let named = with(result).map(|key| format!("{} ({})", key.name, percent_text(key.total.percent())));
+        let named: Vec<String> = named.collect();
+        if !named.is_empty() {
+            let list = name_list(&named.iter().map(String::as_str).collect::<Vec<_>>());
+            text += &format!("<p><b class={class}>{title}:</b> {}</p>\n", escape(&list));
+        }
+    }
+    text
 }
 
 fn summary(key: &KeySummary, target: f64) -> String {

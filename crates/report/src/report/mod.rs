@@ -8,6 +8,7 @@ mod csv;
 mod document;
 pub(crate) mod entry;
 mod html;
+mod joined;
 mod other_nodes;
 mod outage;
 pub(crate) mod period;

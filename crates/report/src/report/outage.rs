@@ -27,6 +27,8 @@ pub(super) struct Outage {
     /// For people. Null: nothing was recorded at that time.
     pub(super) cause: Option<String>,
     pub(super) cause_kind: Option<CauseKind>,
+    #[serde(skip)]
+    pub(super) span_ms: RangeInclusive<u64>,
 }
 
 /// The first one explains most.
@@ -76,8 +78,8 @@ impl Cause {
                 _ => return None,
             },
             Entry::Alarm(text) => (CauseKind::Alarm, Some(text.clone())),
-            Entry::Move(Move { from: Some(_), cause, reason, .. }) => match cause {
-                MoveCause::Automatic => (CauseKind::HolderFault, reason.clone()),
+            Entry::Move(Move { from: Some(_), cause, reason, fault, .. }) => match cause {
+                MoveCause::Automatic => (CauseKind::HolderFault, fault.map(str::to_owned)),
                 MoveCause::Operator => (CauseKind::Failover, reason.clone()),
                 MoveCause::Drill => (CauseKind::Drill, None),
                 MoveCause::Free => return None,
@@ -142,6 +144,7 @@ pub(super) fn outages(stretches: &[Stretch], causes: &[&Cause]) -> Vec<Outage> {
             heights: [first.heights.start, last.heights.end - 1],
             from: rfc3339(first.first_ms),
             to: rfc3339(last.last_ms),
+            span_ms: first.first_ms..=last.last_ms,
             jailed: Counts::of(group).jailed,
             cause: cause.as_ref().map(Cause::text),
             cause_kind: cause.map(|cause| cause.kind),
@@ -211,6 +214,7 @@ mod tests {
             by: None,
             reason: None,
             fenced: None,
+            fault: None,
         })
     }
 

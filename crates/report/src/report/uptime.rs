@@ -8,6 +8,7 @@ use interlock_core::{Action, Command, Intent, KeyId, Rule, Verdict};
 use interlock_health::uptime::{Counts, Duties, Stretch, UnseenTime};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 /// Blocks have the times of other clocks. So a record this close to a gap belongs to it.
 const MARGIN_MS: u64 = 60_000;
@@ -52,6 +53,8 @@ pub(super) struct Gap {
     pub(super) to: String,
     /// What the audit trail has about the key at that time, except approvals.
     pub(super) recorded: Vec<String>,
+    #[serde(skip)]
+    pub(super) span_ms: RangeInclusive<u64>,
 }
 
 /// A record that can explain a gap.
@@ -201,7 +204,14 @@ fn gaps(duties: &Duties, notes: &[Note]) -> Vec<Gap> {
         let near = from_ms.saturating_sub(MARGIN_MS)..=to_ms.saturating_add(MARGIN_MS);
         let notes = notes.iter().filter(|note| near.contains(&note.ms));
         let recorded = notes.map(|note| format!("{} {}", rfc3339(note.ms), note.text)).collect();
-        Gap { outcome, heights, from: rfc3339(from_ms), to: rfc3339(to_ms), recorded }
+        Gap {
+            outcome,
+            heights,
+            from: rfc3339(from_ms),
+            to: rfc3339(to_ms),
+            recorded,
+            span_ms: from_ms..=to_ms,
+        }
     };
     let unseen = |time: &UnseenTime| gap("unknown", None, time.ms.start, time.ms.end);
 

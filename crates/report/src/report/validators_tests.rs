@@ -142,7 +142,7 @@ fn a_customer_reads_one_outage_of_the_whole_set() {
         None,
     );
 
-    let [outage] = &document.lists[0].1[..] else { panic!("one outage") };
+    let [outage] = &document.joined_outages[..] else { panic!("one outage") };
     assert!(outage.text.starts_with("Epochs 60 to 69: 40 attestations missed"), "{}", outage.text);
     assert_eq!(
         (document.keys[0].result, document.keys[0].total.percent()),
@@ -163,7 +163,7 @@ fn without_beacon_nodes_the_report_says_what_it_cannot_know() {
 
     let document = Document::new(period, 99.98, &found, None);
     assert_eq!(document.keys[0].result, TargetResult::Unproven);
-    assert!(document.lists[0].1[0].text.contains("no beacon node was read"));
+    assert!(document.joined_outages[0].text.contains("no beacon node was read"));
 }
 
 #[test]
