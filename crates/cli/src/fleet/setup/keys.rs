@@ -96,8 +96,8 @@ fn place(
         }
         KeyPlace::Elsewhere => {
             out.push(format!(
-                "chain {id} is not in signer.toml: Interlock cannot use the key store of the old signer. If you have a \
-                 backup of the key as a file, add a [[key]] section; otherwise keep the old signer for this chain"
+                "chain {id} is not in signer.toml: `setup` cannot convert the key store of the old signer. For Vault, or \
+                 a backup of the key as a file, add a [[key]] section by docs/operating/key-stores.md; otherwise keep the old signer"
             ));
             return None;
         }
