@@ -2,7 +2,8 @@
 # only the incidents, and the loss of the leader that would report them.
 route:
   receiver: chat
-  group_by: [cluster, alertname, about]
+  # An incident that gets worse has a new `paged_at_ms`. Without that label, it would only add to an open alert.
+  group_by: [cluster, alertname, about, paged_at_ms]
   routes:
     - receiver: pager
       matchers: ['alertname =~ "InterlockIncident|InterlockNoLeader"', 'severity = "critical"']

@@ -140,7 +140,7 @@ kinds! {
     ForkUnprepared "fork_unprepared" Advice Report [] Advice "docs/operating/ethereum.md",
     ForkNear "fork_near" Warning Report [] Problem "docs/operating/ethereum.md",
     BeaconsBlind "beacons_blind" Warning Report [] Problem "docs/operating/ethereum.md",
-    CertificateExpires "certificate_expires" Warning Report [] Problem "InterlockCertificateExpires",
+    CertificateExpires "certificate_expires" Warning Report [] CertificateExpires "InterlockCertificateExpires",
     CertificateFilesWrong "certificate_files_wrong" Warning Report [] CertificateFilesWrong "InterlockCertificateFilesWrong",
     WouldNotStart "would_not_start" Warning Report [] Problem "docs/operating/on-call.md",
     ReceiversDiffer "receivers_differ" Warning Own [] Problem "docs/guide/alarms.md",

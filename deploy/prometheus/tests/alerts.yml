@@ -39,9 +39,7 @@ tests:
       - { series: 'interlock_has_leader{instance="b"}', values: '1x20 0x180' }
       - { series: 'interlock_leader_changes_seen_total{instance="a"}', values: '1x20 2+1x180' }
       - { series: 'interlock_state_trusted{instance="a"}', values: '1x20 0x180' }
-      - { series: 'interlock_log_committed_index{instance="a"}', values: '100+100x200' }
-      - { series: 'interlock_log_applied_index{instance="a"}', values: '100+100x200' }
-      - { series: 'interlock_log_applied_index{instance="b"}', values: '100+10x200' }
+      - { series: 'interlock_problem{kind="node_behind",severity="warning",about="guard node 2"}', values: '1x200' }
     alert_rule_test:
       - { eval_time: 5m, alertname: InterlockNoLeader, exp_alerts: [] }
       - eval_time: 6m
@@ -72,8 +70,8 @@ tests:
       - eval_time: 20m
         alertname: InterlockNodeBehind
         exp_alerts:
-          - exp_labels: { severity: warning, instance: b }
-            exp_annotations: { summary: "b is 7.2k log entries behind", runbook_url: docs/operating/alerts/InterlockNodeBehind.md }
+          - exp_labels: { severity: warning, about: guard node 2 }
+            exp_annotations: { summary: "guard node 2 is behind the log", runbook_url: docs/operating/alerts/InterlockNodeBehind.md }
   - name: nobody is scraped
     interval: 15s
     alert_rule_test:
@@ -200,13 +198,10 @@ tests:
       - { series: 'interlock_wal_fsync_duration_seconds_bucket{le="+Inf",instance="a"}', values: '0+10x400' }
       - { series: 'interlock_approvals_total{outcome="unknown",instance="a"}', values: '0+10x400' }
       - { series: 'interlock_proposals_pending{instance="a"}', values: '20000x400' }
-      - { series: 'interlock_data_free_bytes{instance="a"}', values: '1048576x400' }
-      - { series: 'interlock_certificate_expires_in_seconds{certificate="node",instance="a"}', values: '86400x400' }
-      - { series: 'interlock_signer_certificate_expires_in_seconds{signer="alpha",instance="a"}', values: '172800x400' }
-      - { series: 'interlock_signer_certificate_expires_in_seconds{signer="alpha",instance="b"}', values: '172800x400' }
-      - { series: 'interlock_signer_certificate_expires_in_seconds{signer="beta",instance="a"}', values: '9e6x400' }
-      - { series: 'interlock_signer_token_expires_in_seconds{signer="alpha",instance="a"}', values: '172800x400' }
-      - { series: 'interlock_signer_token_expires_in_seconds{signer="beta",instance="a"}', values: '9e6x400' }
+      - { series: 'interlock_problem{kind="disk_almost_full",severity="critical",about="guard node 1"}', values: '1x400' }
+      - { series: 'interlock_problem{kind="certificate_expires",severity="critical",about="guard node 1"}', values: '1x400' }
+      - { series: 'interlock_problem{kind="certificate_expires",severity="warning",about="signer alpha"}', values: '1x400' }
+      - { series: 'interlock_problem{kind="token_expires",severity="warning",about="signer alpha"}', values: '1x400' }
       - { series: 'interlock_certificate_files_wrong{instance="a"}', values: '0x20 1x380' }
       - { series: 'interlock_certificate_files_wrong{instance="b"}', values: '0x400' }
       - { series: 'process_open_fds{job="interlock",instance="a"}', values: '900x400' }
@@ -238,20 +233,20 @@ tests:
       - eval_time: 15m
         alertname: InterlockDiskAlmostFull
         exp_alerts:
-          - exp_labels: { severity: critical, instance: a }
-            exp_annotations: { summary: "a has only 1MiB of free disk space", runbook_url: docs/operating/alerts/InterlockDiskAlmostFull.md }
+          - exp_labels: { severity: critical, about: guard node 1 }
+            exp_annotations: { summary: "guard node 1: its disk is almost full", runbook_url: docs/operating/alerts/InterlockDiskAlmostFull.md }
       - eval_time: 70m
         alertname: InterlockCertificateExpires
         exp_alerts:
-          - exp_labels: { severity: warning, certificate: node, instance: a }
-            exp_annotations: { summary: "The certificate of the node on a expires in 1d 0h 0m 0s", runbook_url: docs/operating/alerts/InterlockCertificateExpires.md }
-          - exp_labels: { severity: warning, signer: alpha }
-            exp_annotations: { summary: "The certificate of signer alpha expires in 2d 0h 0m 0s", runbook_url: docs/operating/alerts/InterlockCertificateExpires.md }
+          - exp_labels: { severity: critical, about: guard node 1 }
+            exp_annotations: { summary: "guard node 1: a certificate expires soon", runbook_url: docs/operating/alerts/InterlockCertificateExpires.md }
+          - exp_labels: { severity: warning, about: signer alpha }
+            exp_annotations: { summary: "signer alpha: a certificate expires soon", runbook_url: docs/operating/alerts/InterlockCertificateExpires.md }
       - eval_time: 70m
         alertname: InterlockTokenExpires
         exp_alerts:
-          - exp_labels: { severity: warning, signer: alpha }
-            exp_annotations: { summary: "The key store token of signer alpha expires in 2d 0h 0m 0s", runbook_url: docs/operating/alerts/InterlockTokenExpires.md }
+          - exp_labels: { severity: warning, about: signer alpha }
+            exp_annotations: { summary: "signer alpha: the token for its key store expires soon", runbook_url: docs/operating/alerts/InterlockTokenExpires.md }
       - { eval_time: 12m, alertname: InterlockCertificateFilesWrong, exp_alerts: [] }
       - eval_time: 20m
         alertname: InterlockCertificateFilesWrong

@@ -77,26 +77,19 @@ tests:
   - name: a young cluster beside an old one
     interval: 15s
     input_series:
-      - { series: 'interlock_log_committed_index{cluster="mainnet",instance="main-1"}', values: '9000000x80' }
-      - { series: 'interlock_log_applied_index{cluster="mainnet",instance="main-1"}', values: '9000000x80' }
-      - { series: 'interlock_log_committed_index{cluster="testnet",instance="test-1"}', values: '5000x80' }
-      - { series: 'interlock_log_applied_index{cluster="testnet",instance="test-1"}', values: '5000x80' }
-      - { series: 'interlock_log_applied_index{cluster="testnet",instance="test-2"}', values: '2000x80' }
+      - { series: 'interlock_problem{kind="node_behind",severity="warning",about="guard node 2",cluster="testnet"}', values: '1x80' }
     alert_rule_test:
       - eval_time: 15m
         alertname: InterlockNodeBehind
         exp_alerts:
-          - exp_labels: { severity: warning, cluster: testnet, instance: test-2 }
-            exp_annotations: { summary: "test-2 is 3k log entries behind", runbook_url: docs/operating/alerts/InterlockNodeBehind.md }
+          - exp_labels: { severity: warning, cluster: testnet, about: guard node 2 }
+            exp_annotations: { summary: "guard node 2 is behind the log", runbook_url: docs/operating/alerts/InterlockNodeBehind.md }
   - name: the key is called val in both clusters, as in the guide
     interval: 15s
     input_series:
       - { series: 'interlock_key_height{key="val",cluster="mainnet",instance="main-1"}', values: '20000000x200' }
       - { series: 'interlock_key_height{key="val",cluster="testnet",instance="test-1"}', values: '5+1x200' }
-      - { series: 'interlock_key_chain_height{key="val",cluster="mainnet",instance="main-1"}', values: '20000000+1x200' }
-      - { series: 'interlock_key_signed_height{key="val",cluster="mainnet",instance="main-1"}', values: '20000000x200' }
-      - { series: 'interlock_key_chain_height{key="val",cluster="testnet",instance="test-1"}', values: '5+1x200' }
-      - { series: 'interlock_key_signed_height{key="val",cluster="testnet",instance="test-1"}', values: '5+1x200' }
+      - { series: 'interlock_problem{kind="not_voting",severity="critical",about="key val",cluster="mainnet"}', values: '_x10 1x189' }
     alert_rule_test:
       - eval_time: 45m
         alertname: InterlockHeightStands
@@ -107,8 +100,8 @@ tests:
       - eval_time: 5m
         alertname: InterlockNotVoting
         exp_alerts:
-          - exp_labels: { severity: critical, cluster: mainnet, key: val }
-            exp_annotations: { summary: "The chain is 20 heights past the last signature of val", runbook_url: docs/operating/alerts/InterlockNotVoting.md }
+          - exp_labels: { severity: critical, cluster: mainnet, about: key val }
+            exp_annotations: { summary: "key val: the chain goes on without its signatures", runbook_url: docs/operating/alerts/InterlockNotVoting.md }
   - name: two clusters without a label, or a signer with the label of another cluster
     interval: 15s
     input_series:

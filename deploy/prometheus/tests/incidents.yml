@@ -26,8 +26,8 @@ tests:
       - { series: 'interlock_keys_in_trouble{trouble="holder_gone",instance="a"}', values: '2x50' }
       - { series: 'interlock_keys_announced{trouble="holder_gone",instance="a"}', values: '2x40 1x9' }
       - { series: 'interlock_key_height{key="val",instance="a"}', values: '7x50' }
-      - { series: 'interlock_key_signed_height{key="val",instance="a"}', values: '7x50' }
-      - { series: 'interlock_key_chain_height{key="val",instance="a"}', values: '99x50' }
+      - { series: 'interlock_problem{kind="not_voting",severity="critical",about="key val"}', values: '1x50' }
+      - { series: 'interlock_problem_announced{kind="not_voting",severity="critical",about="key val"}', values: '1x40 stale' }
       - { series: 'interlock_problem{kind="silent",severity="critical",about="key val",instance="a"}', values: '1x50' }
       - { series: 'interlock_problem_announced{kind="silent",severity="critical",about="key val",instance="a"}', values: '1x40 stale' }
     promql_expr_test:

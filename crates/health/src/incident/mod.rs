@@ -19,7 +19,7 @@ mod recovery;
 
 pub use notice::{Audience, Notice, Style};
 pub use notifier::{Change, Notifier};
-pub use open::{Alarm, AlarmId, Member, Open};
+pub use open::{Alarm, AlarmId, IncidentPage, Member, Open};
 pub use recovery::QUIET;
 
 use crate::{Assessment, Problem};

@@ -186,15 +186,30 @@ impl Open {
         self.members.contains_key(&subject) || self.alarms_of(subject).next().is_some()
     }
 
-    /// Each incident is as serious as its worst member.
-    pub fn incidents(&self) -> BTreeMap<(&Subject, Kind), Severity> {
-        let mut incidents = BTreeMap::new();
+    /// The pages that still apply. An incident is as serious as its worst member, and pages again if it gets worse.
+    pub fn pages(&self) -> BTreeSet<IncidentPage<'_>> {
+        let mut worst = BTreeMap::new();
         for member in self.members.values() {
-            let severity = incidents.entry((&member.owner, member.kind)).or_insert(member.severity);
+            let severity = worst.entry(member.incident()).or_insert(member.severity);
             *severity = member.severity.min(*severity);
         }
-        incidents
+
+        let mut pages = BTreeSet::new();
+        for member in self.members.values().filter(|member| member.severity == worst[&member.incident()]) {
+            let Member { owner, kind, severity, paged_at_ms, .. } = member;
+            pages.insert(IncidentPage { owner, kind: *kind, severity: *severity, paged_at_ms: *paged_at_ms });
+        }
+        pages
     }
+}
+
+/// One time that an incident has paged. Its owner and its time tell it from each other page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IncidentPage<'a> {
+    pub owner: &'a Subject,
+    pub kind: Kind,
+    pub severity: Severity,
+    pub paged_at_ms: u64,
 }
 
 fn record(id: RecordId, subject: &Subject, severity: Severity, text: &str) -> AlarmRecord {

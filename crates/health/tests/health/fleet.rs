@@ -9,7 +9,7 @@ use interlock_health::{
     Assessment, ChainFacts, FirstSeen, KeyFacts, KeyHistory, Kind, LOOK_EVERY, Link, Problem, Severity,
     Signature, SignerFacts, Standing, Subject, Viewpoint, WatchedNode, link_causes,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -175,6 +175,22 @@ impl Pager {
     }
 }
 
+/// Follows the shipped routes: each group of critical alerts is one page.
+#[derive(Default)]
+pub(crate) struct Alertmanager {
+    groups: BTreeSet<(Subject, u64)>,
+    pub(crate) pages: usize,
+}
+
+impl Alertmanager {
+    fn scrape(&mut self, open: &Open) {
+        let critical = open.pages().into_iter().filter(|page| page.severity == Severity::Critical);
+        let groups: BTreeSet<_> = critical.map(|page| (page.owner.clone(), page.paged_at_ms)).collect();
+        self.pages += groups.difference(&self.groups).count();
+        self.groups = groups;
+    }
+}
+
 pub(crate) const CRITICAL: Audience<'_> = Audience {
     style: Style::Pager,
     every: Duration::from_hours(1),
@@ -197,6 +213,7 @@ pub(crate) struct Fleet {
     pub(crate) sites: BTreeMap<Subject, String>,
     pub(crate) leader: Option<Leader>,
     pub(crate) pager: Pager,
+    pub(crate) alertmanager: Alertmanager,
     audience: Audience<'static>,
     state: State,
     began: Instant,
@@ -222,6 +239,7 @@ impl Fleet {
             sites: BTreeMap::new(),
             leader: None,
             pager: Pager::default(),
+            alertmanager: Alertmanager::default(),
             audience,
             state: State::genesis(ClusterId([1; 16])),
             began: now,
@@ -279,6 +297,7 @@ impl Fleet {
             self.log(leader.incidents.unlogged(&self.logged()));
         }
         let logged = Arc::clone(leader.incidents.logged());
+        self.alertmanager.scrape(&logged);
         leader.unsent.extend(leader.notifier.tick(&logged, &self.audience, now));
         if !faults.contains(&Fault::PagerDown) {
             leader.unsent.drain(..).for_each(|(change, notice)| self.pager.receive(change, notice));

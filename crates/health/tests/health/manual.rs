@@ -43,6 +43,10 @@ fn each_kind_has_a_rule_that_selects_it() {
         } else if query.contains("interlock_alarms") {
             assert!(kind.is_listed(), "{kind:?}");
         }
+        // A limit in the rule would be a second one, beside that of the guard nodes.
+        let mut limits = query.split(['<', '>']).skip(1).filter_map(|rest| rest.split_whitespace().next());
+        let has_limit = limits.any(|limit| limit != "0" && limit.parse::<f64>().is_ok());
+        assert!(!has_limit || kind.source() == Source::Command, "{}", kind.alert());
         assert_eq!(query.contains("interlock_advice"), kind.severity() == Severity::Advice, "{kind:?}");
     }
 }

@@ -124,6 +124,9 @@ proptest! {
 
             let is_at_risk = truths.iter().any(|it| it.at_risk_at.is_some_and(|at| look <= at + 2));
             prop_assert!(pages.is_empty() || is_at_risk || was_pager_down, "{look}: {pages:?} for nothing");
+            if spans.iter().all(|span| span.0 != PagerDown) {
+                prop_assert_eq!(fleet.alertmanager.pages, fleet.pager.pages.len(), "{}: through Alertmanager", look);
+            }
             was_pager_down = faults.contains(&PagerDown);
         }
         let outages: usize = truths.iter().map(|truth| truth.outages).sum();
@@ -174,6 +177,7 @@ fn leaving_the_set_after_a_recovery_pages_again_but_not_each_time() {
                     (pages, 1),
                     "{outage:?} {standing:?} {well_seconds}"
                 );
+                assert_eq!(fleet.alertmanager.pages, fleet.pager.pages.len());
             }
         }
     }

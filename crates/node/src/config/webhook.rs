@@ -286,6 +286,8 @@ impl Webhook {
         let url = self.address()?;
         let (url, bearer) = match (self.format, &token) {
             (Format::PagerDuty, _) => (url, None),
+            // Discord shows an address without a version. There, a pause is in milliseconds, and not in seconds.
+            (Format::Discord, _) => (url.replacen("/api/webhooks/", "/api/v10/webhooks/", 1), token.as_ref()),
             (Format::Telegram, Some(token)) => {
                 (format!("{}/bot{}/sendMessage", url.trim_end_matches('/'), token.secret()), None)
             }

@@ -1,7 +1,7 @@
 //! Delivers the posts one after the other. After a failure, it waits and then tries again, with newer alarms first.
 //! While no post waits, it checks that the receiver would get one.
 
-use super::link::Link;
+use super::link::{Failure, Link};
 use super::message::{Post, Ticket};
 use super::queue::{Queue, QueuedPost};
 use crate::common::metrics::WebhookMetrics;
@@ -15,6 +15,10 @@ pub(super) const TOO_MANY: &str = "too many messages wait for the webhook";
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Longest pause that a receiver may request.
+/// A connection that takes this long has lost its first packet.
+const RETRANSMISSION: Duration = Duration::from_secs(1);
+/// After a site has returned, its guard node knows the leader within this time.
+const LEADER_KNOWN_WITHIN: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Runs until the sender is dropped and nothing waits any more.
@@ -52,6 +56,15 @@ pub(super) async fn run(
     }
 }
 
+/// What the last connection before an alarm that may be outdated has shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    Connected,
+    CutOff,
+    /// The alarm has waited once. It must not wait again, because the link may only be slow.
+    Returned,
+}
+
 struct Delivery {
     link: Link,
     queue: Queue,
@@ -59,6 +72,7 @@ struct Delivery {
     first_pause: Duration,
     /// Failures in a row.
     failed: u32,
+    reach: Reach,
     /// Its part of the late alarms in the metrics.
     late: usize,
     /// Kept while the queue has a post.
@@ -70,7 +84,8 @@ struct Delivery {
 impl Delivery {
     fn new(link: Link, first_pause: Duration, metrics: Arc<WebhookMetrics>) -> Self {
         let sender = Post::new(String::new(), 0);
-        Self { link, queue: Queue::default(), metrics, first_pause, failed: 0, late: 0, ticket: None, sender }
+        let (queue, reach) = (Queue::default(), Reach::Connected);
+        Self { link, queue, metrics, first_pause, failed: 0, reach, late: 0, ticket: None, sender }
     }
 
     fn add(&mut self, post: &Post) {
@@ -89,7 +104,15 @@ impl Delivery {
 
     /// Tries to deliver a post. Returns the pause before the next attempt, if it failed.
     async fn deliver(&mut self, (at, post): (usize, QueuedPost)) -> Option<Duration> {
-        let failure = match self.link.post(&post.body).await {
+        let sent = match self.has_just_returned(&post).await {
+            Ok(true) => {
+                self.queue.put_back((at, post));
+                return Some(LEADER_KNOWN_WITHIN);
+            }
+            Ok(false) => self.link.post(&post.body).await,
+            Err(failure) => Err(failure),
+        };
+        let failure = match sent {
             Ok(webhook) => {
                 if self.failed > 0 {
                     info!(webhook, failed = self.failed, "webhook message sent");
@@ -122,11 +145,28 @@ impl Delivery {
         Some(pause)
     }
 
+    /// Whether the post must wait for the end of its alarm, because this node was cut off until now.
+    async fn has_just_returned(&mut self, post: &QueuedPost) -> Result<bool, Failure> {
+        if !post.may_be_outdated() {
+            return Ok(false);
+        }
+        if self.reach == Reach::Returned {
+            self.reach = Reach::Connected;
+            return Ok(false);
+        }
+
+        let (before, began) = (std::mem::replace(&mut self.reach, Reach::CutOff), Instant::now());
+        self.link.probe().await?;
+        let has_returned = before == Reach::CutOff || began.elapsed() >= RETRANSMISSION;
+        self.reach = if has_returned { Reach::Returned } else { Reach::Connected };
+        Ok(has_returned)
+    }
+
     /// Waits until a check is due, and makes it. After a lost post, only another post shows that the receiver works.
     async fn check_receiver(&mut self) {
         if self.failed == 0 {
             tokio::time::sleep(self.link.probe_after()).await;
-            return self.link.probe().await;
+            return drop(self.link.probe().await);
         }
 
         tokio::time::sleep(self.pause()).await;

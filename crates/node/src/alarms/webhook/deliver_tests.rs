@@ -53,7 +53,7 @@ fn settings(directory: &Path, format: &str, url: &str) -> Webhook {
     toml::from_str(&format!(
         "format = '{format}'\nurl = '{url}'\nretry_first_ms = 100\n{}",
         match format {
-            "slack" => String::new(),
+            "slack" | "discord" => String::new(),
             "telegram" => format!("token_file = {token:?}\nchat_id = -100500\n"),
             _ => format!("token_file = {token:?}\n"),
         }
@@ -92,6 +92,42 @@ async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Va
         (head.split(' ').nth(1).unwrap().to_owned(), body, at)
     };
     got.into_iter().map(with_path).collect()
+}
+
+/// Bug: when a site returned, its guard node sent the old alarm `no_leader`, and its end a second later.
+#[tokio::test]
+async fn an_alarm_without_a_leader_waits_for_its_end_after_the_receiver_has_returned() {
+    let directory = tempfile::tempdir().unwrap();
+    let address = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let settings = settings(directory.path(), "json", &format!("http://{address}"));
+    let metrics = Arc::new(WebhookMetrics::default());
+    let mut delivery = Delivery::new(Link::new(&settings, &metrics), Duration::ZERO, metrics);
+    let post = |kind| {
+        let message = Message { kind, alarm: Some("no_leader"), ..Message::default() };
+        Post { messages: vec![message], ..Post::new(String::new(), 1) }
+    };
+
+    delivery.add(&post("alarm"));
+    let alarm = delivery.queue.take().unwrap();
+    assert_eq!(delivery.deliver(alarm).await, Some(Duration::ZERO));
+
+    let _receiver = TcpListener::bind(address).await.unwrap();
+    let alarm = delivery.queue.take().unwrap();
+    assert_eq!(delivery.deliver(alarm).await, Some(LEADER_KNOWN_WITHIN));
+    let (_, alarm) = delivery.queue.take().unwrap();
+    assert!(!delivery.has_just_returned(&alarm).await.unwrap_or(true), "an alarm that lasts is sent");
+
+    delivery.queue.put_back((0, alarm));
+    delivery.add(&post("alarm_over"));
+    assert!(!delivery.queue.take().unwrap().1.is_alarm() && delivery.queue.take().is_none());
+}
+
+/// Bug: a pause of 1,500 ms was taken for seconds.
+#[tokio::test]
+async fn the_address_of_discord_gets_a_version() {
+    for path in ["/api/webhooks/1/x", "/api/v10/webhooks/1/x"] {
+        assert_eq!(told("discord", path, vec![answer("200 OK", "")]).await[0].0, "/api/v10/webhooks/1/x");
+    }
 }
 
 /// The answers of Slack in this file have no recorded source.

@@ -35,7 +35,7 @@ pub(crate) async fn beat(
                 Err(failure) => tracing::warn!(error = failure.why, "heartbeat not delivered; retrying"),
             }
         } else if probed_at.elapsed() >= link.probe_after() {
-            link.probe().await;
+            drop(link.probe().await);
             probed_at = Instant::now();
         }
         tokio::time::sleep(pause).await;

@@ -53,9 +53,10 @@ impl Link {
     }
 
     /// Takes each step of a post up to the request. The people behind the receiver see nothing.
-    pub(super) async fn probe(&mut self) {
+    pub(super) async fn probe(&mut self) -> Result<(), Failure> {
         let outcome = self.try_connect().await;
         self.record(outcome.as_ref().err());
+        outcome
     }
 
     /// The time from the newest attempt to the next probe.

@@ -4,6 +4,7 @@
 //! an alarm never arrives after its next start.
 
 use super::message::{Message, Subject, Urgency};
+use interlock_health::Kind;
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,8 @@ pub(super) struct QueuedPost {
     pub(super) body: Vec<u8>,
     urgency: Urgency,
     subjects: Vec<Subject>,
+    /// It only says that this node reaches no leader, or that it reaches one again.
+    is_about_leader: bool,
     since: Instant,
     tried: u32,
 }
@@ -30,6 +33,7 @@ impl QueuedPost {
             body,
             urgency,
             subjects: messages.iter().map(Message::subject).collect(),
+            is_about_leader: matches!(messages, [only] if only.alarm == Some(Kind::NoLeader.label())),
             since: now,
             tried: 0,
         }
@@ -37,6 +41,11 @@ impl QueuedPost {
 
     pub(super) fn is_alarm(&self) -> bool {
         self.urgency == Urgency::Alarm
+    }
+
+    /// A node that is cut off reaches neither a leader nor its receiver. When both return, this alarm is over.
+    pub(super) fn may_be_outdated(&self) -> bool {
+        self.is_about_leader && self.is_alarm()
     }
 
     /// The lowest rank goes first. Each failure raises it, because the receiver may reject only this post.
@@ -57,6 +66,10 @@ pub(super) struct Queue(Vec<QueuedPost>);
 impl Queue {
     /// Adds a post. Returns the posts that have no room any more.
     pub(super) fn add(&mut self, post: QueuedPost) -> Vec<QueuedPost> {
+        // The end is still sent, because an attempt without an answer may have arrived.
+        if post.is_about_leader && post.urgency == Urgency::End {
+            self.0.retain(|waiting| !waiting.may_be_outdated());
+        }
         self.0.push(post);
         let mut dropped = Vec::new();
         while self.0.iter().map(|post| post.body.len()).sum::<usize>() > BYTES_MAX {
@@ -80,6 +93,11 @@ impl Queue {
         Some((at, self.0.remove(at)))
     }
 
+    /// Puts a post back in its place, without an attempt.
+    pub(super) fn put_back(&mut self, (at, post): (usize, QueuedPost)) {
+        self.0.insert(at.min(self.0.len()), post);
+    }
+
     /// Puts a post back in its place for another attempt. Returns it if it is too old.
     #[must_use]
     pub(super) fn failed(&mut self, (at, mut post): (usize, QueuedPost), now: Instant) -> Option<QueuedPost> {
@@ -87,7 +105,7 @@ impl Queue {
         if now.saturating_duration_since(post.since) >= KEPT {
             return Some(post);
         }
-        self.0.insert(at.min(self.0.len()), post);
+        self.put_back((at, post));
         None
     }
 

@@ -327,9 +327,12 @@ fn show_problems<'a>(page: &mut Page, problems: impl Iterator<Item = &'a Problem
 /// Each node shows them, so that an election ends no alert.
 fn show_incidents(page: &mut Page, open: &Open) {
     page.family("interlock_incident", Kind::Gauge, "An open incident, as far as this node knows; always 1.");
-    for ((subject, kind), severity) in open.incidents() {
+    for incident in open.pages() {
+        // Alertmanager wakes a person again only for new labels.
+        let (about, paged_at_ms) = (incident.owner.stable_name(), incident.paged_at_ms.to_string());
+        let (kind, severity) = (incident.kind.label(), incident.severity.name());
         page.sample(
-            &[("kind", kind.label()), ("severity", severity.name()), ("about", &subject.stable_name())],
+            &[("kind", kind), ("severity", severity), ("about", &about), ("paged_at_ms", &paged_at_ms)],
             1,
         );
     }
