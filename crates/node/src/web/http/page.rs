@@ -69,13 +69,14 @@ fn busy() -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "2")], "too many requests: retry\n").into_response()
 }
 
-/// Parses the query for keys: `text`, `troubled`, `group`, `opened`, `page`. Other parameters are ignored.
+/// Parses the query for keys: `text`, `name`, `troubled`, `group`, `opened`, `page`. Other parameters are ignored.
 fn parse_key_query(query: &str) -> Option<(Filter, usize)> {
     let (mut filter, mut page) = (Filter::default(), 0);
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
         match name {
             "text" => filter.text = decoded(value)?.trim().to_lowercase(),
+            "name" => filter.name = decoded(value)?,
             "group" => filter.group = decoded(value)?,
             "opened" => filter.opened = Some(value.parse().ok()?),
             "troubled" => filter.troubled = value != "0",
@@ -83,7 +84,8 @@ fn parse_key_query(query: &str) -> Option<(Filter, usize)> {
             _ => {}
         }
     }
-    (filter.text.len().max(filter.group.len()) <= FILTER_BYTES_MAX).then_some((filter, page))
+    let longest = filter.text.len().max(filter.name.len()).max(filter.group.len());
+    (longest <= FILTER_BYTES_MAX).then_some((filter, page))
 }
 
 /// Decodes the value of a query parameter. `None`: it is not valid.
@@ -137,6 +139,8 @@ mod tests {
         );
         let group = Filter { group: "0f".to_owned(), opened: Some(7), ..Filter::default() };
         assert_eq!(parse_key_query("group=0f&opened=7"), Some((group, 0)));
+        let name = Filter { name: "Val-1".to_owned(), ..Filter::default() };
+        assert_eq!(parse_key_query("name=Val-1"), Some((name, 0)));
         for wrong in ["page=-1", "opened=x", "page=x", "text=%zz", "text=%ff", "text=%2"] {
             assert_eq!(parse_key_query(wrong), None, "{wrong}");
         }

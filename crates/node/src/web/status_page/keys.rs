@@ -11,11 +11,11 @@ use super::{StatusPage, Uptimes};
 use crate::alarms::health::KeyLook;
 use crate::api::Shared;
 use crate::sessions::KEYS_AT_ONCE;
-use interlock_core::{KeyId, KeyRecord};
-use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts};
+use interlock_core::{KeyId, KeyRecord, KeyState};
+use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts, Viewpoint};
 use interlock_proto::{Identity, millis};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -31,6 +31,8 @@ const SCANS_MAX: usize = 8;
 pub(crate) struct Filter {
     /// Part of a name, an ID, a chain or the holder's name, in lower case. Empty: all keys.
     pub(crate) text: String,
+    /// Only the key with exactly this name. Empty: all.
+    pub(crate) name: String,
     /// Only keys with problems.
     pub(crate) troubled: bool,
     /// Only keys of the group with this id. Empty: all.
@@ -47,6 +49,8 @@ pub(crate) struct Filter {
 pub(super) struct Scan {
     pub(super) total: usize,
     pub(super) states: States,
+    /// Number of keys for each result of [`signing`].
+    pub(super) signing: BTreeMap<&'static str, usize>,
     /// Number of keys that match the filter; `groups` has their states.
     matching: usize,
     groups: Groups,
@@ -123,10 +127,11 @@ async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Sca
     let checks = KeyLook::with_findings_of_leader(&shared.health).await;
     let (mut scan, mut matching) = (Scan::default(), Vec::new());
     for some in ids.chunks(KEYS_AT_ONCE) {
-        checks.check(some, |&KeyFacts { key, record, .. }, health| {
+        checks.check(some, |&KeyFacts { key, record, viewpoint, .. }, health| {
             if !filter.covers(record.name_for_teams()) {
                 return;
             }
+            *scan.signing.entry(signing(record, viewpoint, &health)).or_default() += 1;
             let group = Group::of(record, &health);
             let matches = opened.contains(&key) || filter.accepts(key, record, &group);
             scan.add(record, &health, matches.then_some(group));
@@ -154,7 +159,7 @@ async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Sca
 /// Sorts the keys. There may be hundreds of thousands. `is_open`: the next look needs the same keys.
 async fn sorted(mut scan: Scan, is_open: bool) -> Scan {
     let sorting = interlock_host::blocking(move || {
-        scan.listed.sort();
+        scan.listed.sort_by_cached_key(|(severity, name, key)| (*severity, sort_name(name), *key));
         if is_open {
             scan.opened = scan.listed.iter().map(|(.., key)| *key).collect();
         }
@@ -162,6 +167,37 @@ async fn sorted(mut scan: Scan, is_open: bool) -> Scan {
     });
     // This fails only while the node stops. Then the result is not needed any more.
     sorting.await.unwrap_or_default()
+}
+
+/// Gives all numbers in a name the same width, so that `val-2` comes before `val-10`.
+fn sort_name(name: &str) -> Vec<u8> {
+    const WIDTH: usize = 20;
+    let mut padded = Vec::new();
+    for part in name.as_bytes().chunk_by(|one, other| one.is_ascii_digit() == other.is_ascii_digit()) {
+        if part.iter().all(u8::is_ascii_digit) {
+            padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
+        }
+        padded.extend_from_slice(part);
+    }
+    padded
+}
+
+/// Whether a key signs now, as far as this node knows.
+fn signing(record: &KeyRecord, viewpoint: Viewpoint, health: &KeyHealth) -> &'static str {
+    let has_stop = |severity: Severity| {
+        health.problems.iter().any(|it| it.severity == severity && it.kind.stops_signing())
+    };
+    if matches!(record.state, KeyState::Retired { .. }) {
+        "retired"
+    } else if has_stop(Severity::Critical) {
+        "stopped"
+    } else if viewpoint == Viewpoint::Detached || has_stop(Severity::Unknown) {
+        "unknown"
+    } else if health.activity.is_idle {
+        "idle"
+    } else {
+        "signs"
+    }
 }
 
 impl Scan {
@@ -194,6 +230,7 @@ impl Filter {
     fn accepts(&self, key: KeyId, record: &KeyRecord, group: &Group) -> bool {
         if self.troubled && group.severity == Severity::Well
             || !self.group.is_empty() && group.id() != self.group
+            || !self.name.is_empty() && record.name.as_str() != self.name
         {
             return false;
         }
@@ -251,6 +288,7 @@ fn describe(facts: &KeyFacts<'_>, health: &KeyHealth) -> Value {
         "severity": health.severity().name(),
         "troubles": health.problems.iter().map(|problem| &problem.text).collect::<Vec<_>>(),
         "idle": health.activity.is_idle,
+        "signing": signing(record, facts.viewpoint, health),
         "signed_ms_ago": health.activity.signed_ago.map(millis),
         "shares": health.activity.shares,
         "holder": holder,
@@ -285,6 +323,35 @@ mod tests {
         assert_eq!(accepted(Filter { troubled: true, ..search("val") }), [false, true]);
         assert_eq!(accepted(Filter { group: well.id(), ..search("val") }), [true, false]);
         assert_eq!(accepted(Filter { troubled: true, group: paused.id(), ..search("beta") }), [false, false]);
+    }
+
+    #[test]
+    fn a_name_must_match_exactly() {
+        let held = record(Some(holder("omega", 1)), Some(5));
+        let group = Group::of(&held, &KeyHealth::default());
+        let accepts =
+            |name: &str| Filter { name: name.to_owned(), ..Filter::default() }.accepts(KEY, &held, &group);
+        assert_eq!([held.name.as_str(), "va", "omega"].map(accepts), [true, false, false]);
+    }
+
+    #[test]
+    fn numbers_in_names_sort_by_their_value() {
+        let mut names = ["val-10", "val-2b", "val", "val-2", "eth-11", "val-1"];
+        names.sort_by_key(|name| sort_name(name));
+        assert_eq!(names, ["eth-11", "val", "val-1", "val-2", "val-2b", "val-10"]);
+    }
+
+    #[test]
+    fn a_key_signs_only_if_nothing_stops_it_and_this_node_can_know() {
+        let held = record(Some(holder("alpha", 1)), Some(5));
+        for (viewpoint, severity, kind, expected) in [
+            (Viewpoint::Leader, Severity::Warning, Kind::NoStandby, "signs"),
+            (Viewpoint::Leader, Severity::Critical, Kind::HolderGone, "stopped"),
+            (Viewpoint::Follower, Severity::Unknown, Kind::HolderNotHeard, "unknown"),
+            (Viewpoint::Detached, Severity::Warning, Kind::NoStandby, "unknown"),
+        ] {
+            assert_eq!(signing(&held, viewpoint, &with(severity, kind)), expected, "{kind:?}");
+        }
     }
 
     #[test]

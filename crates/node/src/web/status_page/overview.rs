@@ -10,12 +10,13 @@ use crate::alarms::health::alarms::merge;
 use crate::api::{Shared, Team, announcements_to_wire};
 use crate::common::wall_clock::unix_ms;
 use crate::consensus::membership::behind;
-use interlock_health::{Problem, Severity, Subject, Viewpoint};
+use interlock_health::{Kind, Problem, Severity, Subject, Viewpoint};
 use interlock_proto::{Identity, millis, v1};
 use interlock_store::GuardNode;
 use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
 /// Problems of one kind that are listed. Further ones are only counted.
@@ -43,13 +44,13 @@ pub(crate) async fn overview(
     let of_leader = shared.health.problems_of_leader(health.viewpoint);
     merge(&mut problems, of_leader.iter().filter(|it| !it.is_advice()));
     merge(&mut advice, of_leader.iter().filter(|it| it.is_advice()));
-    let idle = match &team {
-        Some(team) => team.limit_problems(&shared.health, health.viewpoint, &mut problems, &mut advice).await,
-        None => health.keys.idle_keys(),
-    };
+    if let Some(team) = &team {
+        team.limit_problems(&shared.health, health.viewpoint, &mut problems, &mut advice).await;
+    }
 
-    let (advice, more_advice) = concerns(&advice);
-    let (concerns, more_concerns) = concerns(&problems);
+    let (advice, counted_advice) = concerns(shared, &advice);
+    let (concerns, counted_concerns) = concerns(shared, &problems);
+    let more_concerns: u64 = counted_concerns.iter().filter_map(|it| it["count"].as_u64()).sum();
     let (signers, more_signers) = signers(shared, &problems, team.as_ref());
     let announcements = announcements(shared, team.as_ref());
     let members = members(status_page, shared, &health, &problems);
@@ -64,14 +65,15 @@ pub(crate) async fn overview(
         "severity": problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
         "concerns": concerns,
         "more_concerns": more_concerns,
+        "counted_concerns": counted_concerns,
         "advice": advice,
-        "more_advice": more_advice,
+        "counted_advice": counted_advice,
         "node": node(shared, leads),
         "cluster": cluster(shared, &health),
         "members": members,
         "signers": signers,
         "more_signers": more_signers,
-        "keys": { "total": scan.total, "states": scan.states, "idle": idle },
+        "keys": { "total": scan.total, "states": scan.states, "signing": scan.signing },
         "alarms": alarms,
         "more_alarms": more_alarms,
         "announcements": announcements,
@@ -88,6 +90,7 @@ fn concern(problem: &Problem) -> Value {
         "severity": problem.severity.name(),
         "kind": problem.kind.label(),
         "about": problem.subject.to_string(),
+        "count": problem.subject.count(),
         "text": problem.text,
         "lasted_ms": problem.lasted.map(millis),
         "cause": problem.cause.as_ref().map(|(kind, about)| json!({ "kind": kind.label(), "about": about.to_string() })),
@@ -99,15 +102,39 @@ fn worst_concern(problems: &[Problem], subject: &Subject) -> Option<Value> {
     problems.iter().find(|problem| problem.subject == *subject).map(concern)
 }
 
-/// The first problems of each kind, and the number of the others.
-fn concerns(problems: &[Problem]) -> (Vec<Value>, usize) {
-    let (mut listed, mut more) = (Vec::new(), 0);
+/// The first problems of each kind. Of the others, one for each cause, with their number.
+fn concerns(shared: &Shared, problems: &[Problem]) -> (Vec<Value>, Vec<Value>) {
+    let with_state = |problem: &Problem| {
+        let mut made = concern(problem);
+        made["key_state"] = key_state(shared, problem).into();
+        made
+    };
+    let (mut listed, mut counted) = (Vec::new(), Vec::new());
     for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
         let (first, rest) = of_kind.split_at(of_kind.len().min(LISTED_OF_KIND));
-        listed.extend(first.iter().map(concern));
-        more += rest.iter().map(|problem| problem.subject.count()).sum::<usize>();
+        listed.extend(first.iter().map(with_state));
+        let mut by_cause: BTreeMap<_, Vec<&Problem>> = BTreeMap::new();
+        for problem in rest {
+            by_cause.entry((problem.severity, problem.cause.as_ref())).or_default().push(problem);
+        }
+        for same in by_cause.into_values() {
+            let state = key_state(shared, same[0]);
+            let differs = same.iter().any(|it| it.text != same[0].text || key_state(shared, it) != state);
+            let mut made = with_state(same[0]);
+            made["count"] = same.iter().map(|it| it.subject.count()).sum::<usize>().into();
+            made["differs"] = differs.into();
+            counted.push(made);
+        }
     }
-    (listed, more)
+    (listed, counted)
+}
+
+/// The state of a frozen or quarantined key. Unlike the text of the problem, it has the reason.
+fn key_state(shared: &Shared, problem: &Problem) -> Option<String> {
+    let (Kind::Frozen | Kind::Quarantined, Subject::Key(_, key)) = (problem.kind, &problem.subject) else {
+        return None;
+    };
+    shared.state.read(|applied| Some(applied.state.key(*key)?.state.to_string()))
 }
 
 fn node(shared: &Shared, leads: bool) -> Value {
