@@ -36,9 +36,17 @@ fn render(path: &Path, names: &BTreeMap<PathBuf, String>) -> io::Result<String> 
     let mut events = Parser::new_ext(&markdown, Options::ENABLE_TABLES).collect::<Vec<_>>().into_iter();
     let mut shown = Vec::new();
     let mut is_link_shown = true;
+    let mut anchors: BTreeMap<String, u32> = BTreeMap::new();
     while let Some(mut event) = events.next() {
         match &mut event {
-            Event::Start(Tag::Heading { id, .. }) => *id = Some(anchor(events.as_slice()).into()),
+            Event::Start(Tag::Heading { id, .. }) => {
+                // If a heading repeats, GitHub numbers its anchors, and the links of the manual use these numbers.
+                let name = anchor(events.as_slice());
+                let earlier = anchors.entry(name.clone()).or_default();
+                let numbered = if *earlier == 0 { name } else { format!("{name}-{earlier}") };
+                *earlier += 1;
+                *id = Some(numbered.into());
+            }
             Event::Start(Tag::Link { dest_url, .. }) => {
                 let target = link_target(path, dest_url, names);
                 is_link_shown = target.is_some();
