@@ -1,4 +1,4 @@
-// Elements and words. All that comes from the cluster becomes text through `textContent`, and nothing else.
+// Elements and words. All that comes from the cluster becomes a text node, and nothing else.
 
 /** Characters that change the direction of text, or end a line. */
 const HIDDEN = /[\p{Bidi_Control}\u2028\u2029]/gu;
@@ -14,21 +14,84 @@ export function el(tag, className, ...children) {
   return made;
 }
 
+export function link(href, className, ...children) {
+  const made = el("a", className, ...children);
+  made.href = href;
+  return made;
+}
+
+/** Names an element among its siblings, so that `fill` finds it again at another place in its list. */
+export function keyed(key, element) {
+  element.dataset.key = key;
+  return element;
+}
+
+/**
+ * Makes the content of `parent` equal to `children`, which are elements or texts. This is the only way to change content.
+ * Existing nodes stay, so focus, selection and scroll positions survive. A new element may be dropped for its old
+ * twin, so it must have no listeners: use a link.
+ */
 export function fill(parent, ...children) {
-  parent.replaceChildren(...children);
+  updateChildren(parent, el("div", "", ...children));
+}
+
+function updateChildren(parent, model) {
+  const identity = (node) => `${node.nodeName} ${node.dataset?.key ?? ""}`;
+  const unused = Map.groupBy(parent.childNodes, identity);
+  const wanted = [...model.childNodes].map((made) => {
+    const old = unused.get(identity(made))?.shift();
+    if (old) update(old, made);
+    return old ?? made;
+  });
+  for (const old of [...unused.values()].flat()) old.remove();
+
+  let next = parent.firstChild;
+  for (const node of wanted) {
+    // A node that is moved loses focus and selection. So the nodes before it move instead.
+    const stays = node === next || (next !== null && isInUse(node) && isBefore(next, node));
+    if (stays) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
+}
+
+function isInUse(node) {
+  const selection = getSelection();
+  return node.contains(document.activeElement) || (node.isConnected && !selection.isCollapsed && selection.containsNode(node, true));
+}
+
+function isBefore(node, other) {
+  return (node.compareDocumentPosition(other) & Node.DOCUMENT_POSITION_FOLLOWING) !== 0;
+}
+
+function update(old, made) {
+  if (old.isEqualNode(made)) return;
+  if (old instanceof Text) return updateText(old, made.data);
+  for (const name of old.getAttributeNames()) if (!made.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of made.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  updateChildren(old, made);
+}
+
+/** Replaces only the part that differs, because a selection may be in the rest. */
+function updateText(old, text) {
+  const common = Math.min(old.length, text.length);
+  let start = 0;
+  while (start < common && old.data[start] === text[start]) start += 1;
+  let end = 0;
+  while (start + end < common && old.data.at(-1 - end) === text.at(-1 - end)) end += 1;
+  old.replaceData(start, old.length - start - end, text.slice(start, text.length - end));
 }
 
 /**
  * A table; `columns` are [title, cell of a row, class]. On a narrow screen each row becomes a card.
- * `below` can give a row an element that has the whole width.
+ * `keyOf` names a row among the others. `below` can give a row an element that has the whole width.
  */
-export function table(columns, rows, nothing, below = () => null) {
+export function table(columns, rows, nothing, keyOf, below = () => null) {
   if (rows.length === 0) return el("p", "soft", nothing);
   const head = el("tr", "");
   for (const [title, , kind] of columns) head.append(el("th", kind === "number" ? kind : "", title));
   const body = el("tbody", "");
   for (const row of rows) {
-    const line = el("tr", "");
+    const line = keyed(keyOf(row), el("tr", ""));
     for (const [title, cell, kind] of columns) {
       const made = cell(row);
       const data = el("td", kind, made instanceof Node ? made : el("span", "", made));
@@ -41,7 +104,7 @@ export function table(columns, rows, nothing, below = () => null) {
     const data = el("td", "wide", wide);
     data.colSpan = columns.length;
     line.className = "continued";
-    body.append(el("tr", "", data));
+    body.append(keyed(`below ${keyOf(row)}`, el("tr", "", data)));
   }
   return el("table", "", el("thead", "", head), body);
 }
@@ -75,6 +138,9 @@ export function clock(atMs) {
   if (atMs === null || atMs === undefined) return "time not known";
   return new Date(atMs).toISOString().replace("T", " ").replace(/\..*/, " UTC");
 }
+
+/** Puts `val-2` before `val-10`. */
+export const byName = new Intl.Collator("en", { numeric: true }).compare;
 
 export function plain(number) {
   return number.toLocaleString("en-US").replaceAll(",", "\u202f");

@@ -1,10 +1,18 @@
 // The keys, a page at a time. Many that stand alike come as groups.
-import { chip, el, fill, known, lasting, plain, table } from "./dom.js";
+import { byName, chip, el, fill, keyed, known, lasting, link, plain, table } from "./dom.js";
 
 const at = (id) => document.getElementById(id);
 const HEARD = { now: "well", silent: "critical", closed: "critical", never: "unknown" };
 /** With more keys, each has one line. */
 const DETAILED_MAX = 10;
+/** The node refuses a longer text in a query. */
+const QUERY_BYTES_MAX = 128;
+/** Longest strip, in blocks. */
+const STRIP_MAX = 100;
+/** Blocks are recorded late. So the uptime counts unknown blocks only after this time without a block. */
+const UNSEEN_MS = 60000;
+/** The same for a key that does not sign. It is losing blocks, so its figures are out of date sooner. */
+const UNSEEN_STOPPED_MS = 5000;
 /** The sign and the words of each outcome of a block. The signs differ without color. */
 const OUTCOMES = {
   signed: ["", "signed"],
@@ -16,94 +24,112 @@ const OUTCOMES = {
   unknown: ["?", "unknown"],
 };
 
-/** What is asked for now. An open group keeps its keys for who sends the same number `opened`. */
-export const wanted = { text: "", troubled: false, group: "", opened: 0, page: 0 };
+/** The part of the URL after `#` says which keys are shown. So links, reloads and the back button work. */
+export function viewOf(hash) {
+  const query = new URLSearchParams(hash.slice(1));
+  const text = (name) => {
+    const whole = query.get(name) ?? "";
+    return whole.slice(0, new TextEncoder().encodeInto(whole, new Uint8Array(QUERY_BYTES_MAX)).read);
+  };
+  const page = /^[1-9]\d{0,8}$/.test(text("page")) ? Number(text("page")) : 1;
+  return { key: text("key"), text: text("text"), troubled: text("troubled") === "1", group: text("group"), page };
+}
 
-export function keysPath() {
-  const query = new URLSearchParams({ text: wanted.text, troubled: wanted.troubled ? "1" : "0", group: wanted.group, page: String(wanted.page) });
-  if (wanted.group !== "") query.set("opened", String(wanted.opened));
+export function hashOf({ key = "", text = "", troubled = false, group = "", page = 1 }) {
+  const parts = Object.entries({ key, text, troubled: troubled ? "1" : "", group, page: page > 1 ? String(page) : "" });
+  return `#${new URLSearchParams(parts.filter(([, value]) => value !== "")).toString() || "keys-title"}`;
+}
+
+/** An open group keeps its keys for all requests with the same number `opened`. */
+export function keysPath({ key, text, troubled, group, page }, opened) {
+  if (key !== "") return `/page/keys?${new URLSearchParams({ name: key })}`;
+  const query = new URLSearchParams({ text, troubled: troubled ? "1" : "0", group, page: String(page - 1) });
+  if (group !== "") query.set("opened", String(opened));
   return `/page/keys?${query}`;
 }
 
-export function listenToFilter(askAgain) {
-  const change = () => {
-    wanted.text = at("filter-text").value;
-    wanted.troubled = at("filter-troubled").checked;
-    wanted.group = "";
-    wanted.page = 0;
-    askAgain();
-  };
-  at("filter").addEventListener("input", change);
-  at("filter").addEventListener("submit", (event) => {
-    event.preventDefault();
-    change();
-  });
+export function keyLink(name, text = name) {
+  return keyed(name, link(hashOf({ key: name }), "name", text));
 }
 
-export function showKeys(found, askAgain) {
-  if (found.groups.length > 0) {
-    showGroups(found.groups, askAgain);
-    showPages(found, askAgain);
-    return;
-  }
+/** `list` is the last view that was not a single key. */
+export function showKeys(found, view, list, nowMs) {
+  fill(at("keys-title"), view.key === "" ? "Keys" : `Key ${view.key}`);
+  at("filter").hidden = view.key !== "";
+  fill(at("back"), wayBack(view, list));
+  const isShort = found.groups.length === 0 && found.matching > DETAILED_MAX;
+  at("keys").classList.toggle("short", isShort);
+  fill(at("keys"), found.groups.length > 0 ? groupTable(found.groups, view) : keyTable(found, view, isShort, nowMs));
+  fill(at("pages"), ...pages(found, view));
+}
+
+function wayBack(view, list) {
+  if (view.key !== "") return link(hashOf(list), "", "\u2190 Back to the list");
+  return view.group === "" ? null : link(hashOf({ troubled: view.troubled }), "", "\u2190 All groups");
+}
+
+function keyTable(found, view, isShort, nowMs) {
+  const keys = found.keys.map((key) => ({ ...key, unseen: unseenOf(key, nowMs) }));
   const columns = [
-    ["Key", (key) => el("span", "", name(key, askAgain), el("span", "line small soft", short(key.chain))), ""],
+    ["Key", (key) => el("span", "", keyLink(key.name), el("span", "line small soft", short(key.chain))), "title"],
     ["State", state, "state"],
     ["Holder", holder, ""],
-    ["Other signers", standbys, ""],
-    ["Height", height, "number"],
-    ["Uptime 24 h", (key) => uptime(key.uptime?.[0]), "number"],
-    ["30 days", (key) => uptime(key.uptime?.[1]), "number"],
+    ["Other signers", standbys, "minor"],
+    ["Height", height, "number minor"],
+    ["Uptime 24 h", (key) => uptime(key.uptime?.[0], key.unseen), "number"],
+    ["30 days", (key) => uptime(key.uptime?.[1], key.unseen), "number minor"],
     ["Last signature", (key) => known(key.signed_ms_ago, (ms) => `${lasting(ms)} ago`), "number"],
   ];
-  const gone = wanted.group === "" ? "no matching key" : "the keys of this group have changed and are in other groups";
-  const nothing = found.total === 0 ? "this cluster has no keys" : gone;
-  const isShort = found.matching > DETAILED_MAX;
-  at("keys").classList.toggle("short", isShort);
-  fill(at("keys"), table(columns, found.keys, nothing, (key) => (isShort ? null : key.blocks && strip(key.blocks))));
-  showPages(found, askAgain);
+  const below = (key) => (isShort || !key.blocks ? null : strip(key.blocks, key.unseen));
+  return table(columns, keys, whyEmpty(found, view), (key) => key.id, below);
 }
 
-/** A click shows only this key, with its details. */
-function name(key, askAgain) {
-  const made = button(key.name, () => {
-    Object.assign(wanted, { text: key.id.slice(0, 12), group: "", page: 0 });
-    at("filter-text").value = wanted.text;
-    askAgain();
-  });
-  made.className = "name";
-  return made;
+function whyEmpty(found, view) {
+  if (found.total === 0) return "this cluster has no keys";
+  if (view.key !== "") return "no key has this name";
+  return view.group === "" ? "no matching key" : "the keys of this group have changed and are in other groups";
 }
 
-function uptime(counts) {
-  const unseen = counts?.unknown > 0 ? el("span", "small soft", ` ${plain(counts.unknown)} unknown`) : null;
-  return el("span", "", known(counts?.percent ?? null, (percent) => `${percent.toFixed(3)} %`), unseen);
+/** The time since the newest block that a witness saw, and the blocks that fit into it. `null`: it is recent. */
+function unseenOf({ blocks, signing }, nowMs) {
+  if (!blocks || nowMs === null || signing === "retired") return null;
+  const ms = nowMs - blocks.newest_unix_seconds * 1000;
+  const blockMs = blocks.block_ms ?? 1000;
+  // The time of a block is about when its voting began. So the newest one is always one or two blocks old.
+  const usualMs = Math.max(3 * blockMs, signing === "signs" ? UNSEEN_MS : UNSEEN_STOPPED_MS);
+  return ms > usualMs ? { ms, blocks: Math.floor(ms / blockMs) } : null;
 }
 
-function showGroups(groups, askAgain) {
+function uptime(counts, unseen) {
+  if (!counts || counts.percent === null) return known(null);
+  const percent = `${counts.percent.toFixed(3)}\u00a0%`;
+  // The figure does not count the newest blocks yet, which the key may have missed.
+  if (unseen && (unseen.ms <= UNSEEN_MS || counts.unknown === 0)) {
+    return el("span", "", known(null), el("span", "line small soft", `was ${percent}`));
+  }
+  return el("span", "", percent, counts.unknown > 0 ? el("span", "note small soft", `${plain(counts.unknown)} unknown`) : null);
+}
+
+function groupTable(groups, view) {
+  const open = (group) => link(hashOf({ troubled: view.troubled, group: group.id }), "name", keyCount(group.keys));
   const columns = [
-    ["Keys", (group) => button(plain(group.keys), () => open(group.id, askAgain)), "number"],
+    ["Keys", open, "title"],
     ["State", state, "state"],
     ["Signers", groupSigners, ""],
     ["Chain", (group) => short(group.chain), "small"],
     ["Height", (group) => `up to ${plain(group.height)}`, "number"],
-    ["Such as", (group) => group.names.join(", "), "small soft"],
+    ["Such as", (group) => group.names.toSorted(byName).join(", "), "small soft"],
   ];
-  at("keys").classList.remove("short");
-  fill(at("keys"), table(columns, groups, ""));
+  return table(columns, groups, "", (group) => group.id);
+}
+
+function keyCount(count) {
+  return count === 1 ? "1 key" : `${plain(count)} keys`;
 }
 
 /** The name of an Ethereum network ends with 64 hex digits. */
 function short(chain) {
   return chain.replace(/([0-9a-f]{12})[0-9a-f]{52}$/, "$1\u2026");
-}
-
-/** Shows the keys of one group; of none: all groups. */
-function open(group, askAgain) {
-  wanted.group = group;
-  wanted.opened = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
-  wanted.page = 0;
-  askAgain();
 }
 
 function groupSigners(group) {
@@ -112,21 +138,15 @@ function groupSigners(group) {
   return el("span", "", group.holder ?? el("span", "critical", "no holder"), el("span", "line small soft", `others: ${others.join(", ") || "none"}`));
 }
 
-function button(text, act) {
-  const made = el("button", "", text);
-  made.type = "button";
-  made.addEventListener("click", act);
-  return made;
-}
-
 function state(key) {
   if (key.severity === "well") {
     const shares = key.shares ? el("span", "line small soft", `${key.shares[0]} of ${key.shares[1]} shares answer`) : null;
     const isResting = key.idle || key.state.startsWith("retired");
     return el("span", "", chip(isResting ? "unknown" : "well", key.idle ? "idle" : key.state), shares);
   }
-  const lines = key.troubles.map((trouble) => el("span", "line", chip(key.severity, trouble)));
-  if (key.state !== "active") lines.push(el("span", "line small", key.state));
+  // The state of a stopped key has the reason, so it replaces the problem that only names the state.
+  const troubles = key.state === "active" ? key.troubles : [key.state, ...key.troubles.filter((it) => !key.state.startsWith(it))];
+  const lines = troubles.map((trouble) => el("span", "line", chip(key.severity, trouble)));
   return el("span", "", ...lines);
 }
 
@@ -161,8 +181,11 @@ function block(outcome) {
 }
 
 /** The last blocks, oldest first. The line below them counts each sign, and so explains it. */
-function strip({ first_height: first, outcomes, failovers }) {
-  const all = outcomes.map((outcome) => outcome ?? "unknown");
+function strip({ first_height: firstSeen, outcomes, failovers: allFailovers }, unseen) {
+  const estimated = Array(Math.min(unseen?.blocks ?? 0, STRIP_MAX)).fill("unknown");
+  const all = [...outcomes.map((outcome) => outcome ?? "unknown"), ...estimated].slice(-STRIP_MAX);
+  const first = firstSeen + outcomes.length + (unseen?.blocks ?? 0) - all.length;
+  const failovers = allFailovers.filter((height) => height >= first);
   const blocks = all.map((outcome, index) => {
     const made = block(outcome);
     made.title = `${first + index}: ${OUTCOMES[outcome][1]}`;
@@ -177,21 +200,14 @@ function strip({ first_height: first, outcomes, failovers }) {
   const row = el("div", "strip", ...blocks);
   row.setAttribute("aria-hidden", "true");
   const heights = el("span", "", `Blocks ${plain(first)} to ${plain(first + all.length - 1)}`);
-  return el("div", "", row, el("div", "legend small soft", heights, ...counts, moved));
+  const estimate = unseen && el("span", "warning", `No block seen for ${lasting(unseen.ms)}: the newest heights are estimated`);
+  return el("div", "", row, el("div", "legend small soft", heights, ...counts, moved, estimate));
 }
 
-function showPages(found, askAgain) {
-  const back = wanted.group === "" ? [] : [button("all groups", () => open("", askAgain))];
-  if (found.matching === 0) return fill(at("pages"), ...back);
-  const go = (text, page) => {
-    const made = button(text, () => {
-      wanted.page = page;
-      askAgain();
-    });
-    made.disabled = page < 0 || page >= found.pages;
-    return made;
-  };
-  const some = found.matching === found.total ? (found.total === 1 ? "1 key" : `${plain(found.total)} keys`) : `${plain(found.matching)} of ${plain(found.total)} keys`;
-  if (found.pages <= 1) return fill(at("pages"), ...back, el("span", "soft small", some));
-  fill(at("pages"), ...back, go("back", found.page - 1), el("span", "soft", `page ${plain(found.page + 1)} of ${plain(found.pages)}, ${some}`), go("next", found.page + 1));
+function pages(found, view) {
+  if (found.matching === 0 || view.key !== "") return [];
+  const some = found.matching === found.total ? keyCount(found.total) : `${plain(found.matching)} of ${keyCount(found.total)}`;
+  if (found.pages <= 1) return [el("span", "soft small", some)];
+  const go = (text, page) => (page < 1 || page > found.pages ? null : keyed(text, link(hashOf({ ...view, page }), "button", text)));
+  return [go("previous", view.page - 1), el("span", "soft", `page ${plain(view.page)} of ${plain(found.pages)}, ${some}`), go("next", view.page + 1)];
 }

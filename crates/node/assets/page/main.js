@@ -1,16 +1,26 @@
 // Asks this node again and again, one question at a time, and says how old the answer is.
-import { fill, el, lasting } from "./dom.js";
-import { keysPath, listenToFilter, showKeys, wanted } from "./keys.js";
-import { showOverview } from "./overview.js";
+import { clock, el, fill, lasting } from "./dom.js";
+import { hashOf, keysPath, showKeys, viewOf } from "./keys.js";
+import { showBanner, showOverview, showVerdict } from "./overview.js";
 
 const EVERY_MS = 2000;
 const PATIENCE_MS = 8000;
 const AFTER_FAILURE_MAX_MS = 30000;
 /** An answer that is older is shown as past. */
 const OLD_MS = 6000;
+/** Longest wait of an answer for the end of a click. */
+const CLICK_MS = 2000;
 
 const at = (id) => document.getElementById(id);
-let answeredAt = null;
+/** The overview on the screen, and when it arrived. */
+let shown = null;
+/** The keys that the URL asks for, and the last such view that was a list. */
+let view = null;
+let list = viewOf("");
+let opened = 0;
+/** The view that the reader has left by a link or the back button. The next answer moves the focus. */
+let left = null;
+let clicked = Promise.resolve();
 let failures = 0;
 let said = "";
 let timer = null;
@@ -38,16 +48,20 @@ async function look() {
   asking = true;
   clearTimeout(timer);
   try {
+    const asked = view;
     const overview = await ask("/page/overview");
-    const keys = await ask(keysPath());
-    if (keys.page > 0 && keys.page >= keys.pages) wanted.page = Math.max(0, keys.pages - 1);
-    showOverview(overview);
-    showKeys(keys, look);
-    at("token").hidden = true;
-    at("all").hidden = false;
-    answeredAt = Date.now();
+    const arrivedAt = Date.now();
+    const keys = await ask(keysPath(asked, opened));
+    await clicked;
     failures = 0;
     said = "";
+    shown = { overview, arrivedAt };
+    at("token").hidden = true;
+    at("all").hidden = false;
+    showOverview(overview);
+    // The banner changes its height, so it comes before any scrolling.
+    showAge();
+    if (asked === view) showView(keys, overview.node.now_ms);
   } catch (error) {
     failed(error);
   }
@@ -55,7 +69,55 @@ async function look() {
   showAge();
   const wait = again ? 0 : failures === 0 ? EVERY_MS : Math.min(EVERY_MS * 2 ** failures, AFTER_FAILURE_MAX_MS);
   again = false;
-  if (!document.hidden) timer = setTimeout(look, wait);
+  timer = setTimeout(look, wait);
+}
+
+function showView(keys, nowMs) {
+  const lastPage = Math.max(1, keys.pages);
+  if (view.key === "" && view.page > lastPage) return replaceView({ ...view, page: lastPage });
+  showKeys(keys, view, list, nowMs);
+  if (left === null) return;
+  // A reader who returns from a key or a group continues at its row.
+  const origin = hashOf({ ...left, page: 1 });
+  const isReturn = view.key === "" && (left.key !== "" || left.group !== "");
+  const row = isReturn ? [...at("keys").querySelectorAll("a")].find((it) => it.hash === origin) : undefined;
+  const target = row ?? at("keys-title");
+  target.focus({ preventScroll: true });
+  target.scrollIntoView({ block: row ? "center" : "start" });
+  left = null;
+}
+
+/** Makes the controls and the list follow the URL. */
+function readUrl() {
+  view = viewOf(location.hash);
+  if (view.key === "") {
+    if (view.group !== list.group) opened = Math.floor(Math.random() * Number.MAX_SAFE_INTEGER);
+    list = view;
+  }
+  if (at("filter-text").value !== list.text) at("filter-text").value = list.text;
+  at("filter-troubled").checked = list.troubled;
+  look();
+}
+
+/** Adds no step to the history, because each typed letter would be one. */
+function replaceView(wanted) {
+  history.replaceState(null, "", hashOf(wanted));
+  readUrl();
+}
+
+function filter(event) {
+  event.preventDefault();
+  left = null;
+  replaceView({ text: at("filter-text").value, troubled: at("filter-troubled").checked });
+}
+
+/** If rows move between the press and the release of a button, the click is lost. So answers wait for the release. */
+function waitForClick() {
+  const { promise, resolve } = Promise.withResolvers();
+  const signal = AbortSignal.timeout(CLICK_MS);
+  signal.addEventListener("abort", resolve);
+  for (const end of ["click", "pointercancel"]) addEventListener(end, () => setTimeout(resolve), { signal });
+  clicked = promise;
 }
 
 function failed(error) {
@@ -63,33 +125,32 @@ function failed(error) {
   said = error.message;
   if (!(error instanceof Refused)) {
     // Old answers stay, as old ones.
-    if (answeredAt === null) verdict("This node does not answer", error.message);
+    if (shown === null) showBanner("unknown", "This guard node does not answer", [el("li", "", said)]);
     return;
   }
   sessionStorage.removeItem("token");
-  answeredAt = null;
+  shown = null;
   at("all").hidden = true;
   at("token").hidden = false;
-  at("token-said").textContent = said;
-  verdict("Token needed", "");
+  fill(at("token-said"), said);
+  showBanner("unknown", "Token needed", []);
 }
 
-function verdict(title, text) {
-  const place = at("verdict");
-  place.className = "unknown";
-  place.querySelector("h2").textContent = title;
-  fill(place.querySelector("ul"), ...(text ? [el("li", "", text)] : []));
-}
-
+/** Shows the verdict only while it is recent. */
 function showAge() {
-  const age = answeredAt === null ? null : Date.now() - answeredAt;
-  const old = age === null || age > OLD_MS;
-  document.body.classList.toggle("past", old && answeredAt !== null);
-  const fresh = at("fresh");
-  fresh.className = old ? "late" : "";
-  if (age === null) fresh.textContent = said;
-  else if (old) fresh.textContent = `No answer for ${lasting(age)}. This page is out of date. ${said}`;
-  else fresh.textContent = "live";
+  const age = shown === null ? 0 : Date.now() - shown.arrivedAt;
+  // A browser lets a hidden tab ask only once a minute. There, age alone is no sign of a failure.
+  const isOld = age > OLD_MS && (failures > 0 || !document.hidden);
+  document.body.classList.toggle("past", isOld);
+  fill(at("fresh"), shown === null || isOld ? "" : "live");
+  fill(at("outdated"), isOld ? `Out of date: all values are from ${clock(shown.overview.node.now_ms)}.` : null);
+  if (isOld) {
+    const silence = `Guard node ${shown.overview.node.id} has not answered for ${lasting(age)}${said ? ` (${said})` : ""}.`;
+    const advice = el("li", "", "Open the status page of another guard node, or run ", el("code", "", "interlock status"), ".");
+    showBanner("unknown", "No answer: unknown how many keys sign", [el("li", "", silence), advice]);
+  } else if (shown !== null) {
+    showVerdict(shown.overview);
+  }
 }
 
 at("token").addEventListener("submit", (event) => {
@@ -100,8 +161,22 @@ at("token").addEventListener("submit", (event) => {
   look();
 });
 document.addEventListener("visibilitychange", () => {
+  showAge();
   if (!document.hidden) look();
 });
 setInterval(showAge, 1000);
-listenToFilter(look);
-look();
+at("filter").addEventListener("input", filter);
+at("filter").addEventListener("submit", filter);
+addEventListener("pointerdown", waitForClick);
+addEventListener("hashchange", () => {
+  left = view;
+  readUrl();
+});
+// A link to the present view changes no URL, but must lead there too.
+addEventListener("click", (event) => {
+  if (event.target.closest("a")?.href !== location.href) return;
+  left = viewOf("");
+  look();
+});
+if (viewOf(location.hash).key !== "") left = list;
+readUrl();
