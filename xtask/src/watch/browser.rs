@@ -1,12 +1,13 @@
-//! Tests the status page in a real headless browser: its content, wide and narrow, light and dark.
+//! Tests the status page in a real headless browser: its content, wide and narrow, light and dark. The
+//! scripts in `xtask/page` test how it behaves.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use interlock_testkit::wait::{Seen, wait_until};
 
-use super::is_there;
 use super::world::{DEADLINE, HOSTILE, World};
+use super::{file, is_there};
 use crate::Outcome;
 
 /// Possible names of the browser's program.
@@ -50,6 +51,19 @@ pub(super) fn look(browser: &Path, directory: &Path, world: &mut World, keep: Op
     Ok(())
 }
 
+/// Uses the page of the leader with mouse and keyboard.
+pub(super) fn operate(browser: &Path, world: &mut World, keep: Option<&Path>) -> Outcome<()> {
+    let leader = world.leader()?;
+    let (_, address) =
+        world.pages()?.into_iter().find(|(id, _)| *id == leader).ok_or("the leader has no page")?;
+    let mut command = Command::new("node");
+    command.arg(file("xtask/page/test.js")).arg(browser).arg(format!("http://{address}")).args(keep);
+    if !command.status()?.success() {
+        return Err("a test of the status page failed: see above".into());
+    }
+    Ok(())
+}
+
 /// The page after its script has run. If the page's security policy blocked anything, that is an error.
 fn dump(browser: &Path, directory: &Path, url: &str) -> Outcome<String> {
     run(browser, directory, &["--dump-dom".to_owned()], url)
@@ -83,14 +97,15 @@ fn missing(page: &str, leads: bool) -> Option<String> {
     }
     let as_text = HOSTILE.replace('<', "&lt;").replace('>', "&gt;");
     let mut wanted = vec![
+        ("how many keys sign", ">1 of 2 keys signs, 1 cannot sign."),
         ("the reason, as text", as_text.as_str()),
         ("the verdict", "<section id=\"verdict\" class=\"critical\""),
-        ("the frozen key", "<b>key spare</b>: frozen"),
+        ("the frozen key with its reason", ">key spare</a></b>: frozen ("),
         ("the link to its help", "href=\"/page/help/InterlockKeyStopped\""),
         ("the failover", ">automatic<"),
         ("why", "session closed"),
         ("how long", "without a signature"),
-        ("the guarded key", "<b>val</b>"),
+        ("the guarded key", ">val</a></b>"),
         ("regions", "us-east"),
         ("that it is fresh", ">live<"),
     ];

@@ -38,6 +38,9 @@ pub(crate) fn run(keep: Option<&Path>) -> Outcome<Option<String>> {
     if browser.is_none() {
         missing.push("chromium");
     }
+    if !is_there("node") {
+        missing.push("node");
+    }
     if has_prometheus || browser.is_some() {
         let interlock = program::build("interlock", Profile::Dev)?;
         let directory = workspace_root().join("target/watch-test").join(std::process::id().to_string());
@@ -80,6 +83,9 @@ fn try_all(
     if let Some(browser) = browser {
         eprintln!("the page of the leader and of a follower, in {}", browser.display());
         browser::look(browser, directory, &mut world, keep)?;
+        if is_there("node") {
+            browser::operate(browser, &mut world, keep)?;
+        }
     }
     world.must_run()
 }
