@@ -333,6 +333,11 @@ impl FakeGuard {
         self.change(key, Action::Unfreeze { expected_version, reason: Reason::parse("test").unwrap() });
     }
 
+    pub fn skip_wait(&self, key: KeyId) {
+        let expected_version = self.shared.inner().state.key(key).unwrap().version;
+        self.change(key, Action::SkipWait { expected_version, reason: Reason::parse("test").unwrap() });
+    }
+
     /// Adds a key that all its signers use at the same time.
     pub fn add_shared_key(&self, name: &str, public_key: &[u8], signers: &[&str]) -> KeyId {
         let add = AddKey {

@@ -48,6 +48,8 @@ pub(super) struct ChainNode {
     /// The key has half of the voting power.
     pub(super) is_essential: bool,
     pub(super) has_shown_power: bool,
+    /// The votes have the present time, so that they prove a copy.
+    pub(super) has_new_votes: bool,
 }
 
 impl ChainNode {
@@ -95,7 +97,8 @@ impl ChainNode {
     }
 
     fn commit(&self, height: u64) -> Value {
-        let signatures = Vec::from_iter(self.signed.contains(&height).then(|| signature(height)));
+        let signatures =
+            Vec::from_iter(self.signed.contains(&height).then(|| signature(height, self.has_new_votes)));
         let hash = hex::encode_upper([BLOCK; 32]);
         let block_id = json!({"hash": hash, "parts": {"total": 1, "hash": hash}});
         let header = json!({
@@ -137,8 +140,11 @@ impl ChainNode {
 }
 
 /// Ed25519 is deterministic, so this is the signature that the signer has made.
-fn signature(height: u64) -> Value {
-    let vote = precommit(public_key(Kind::Ed25519), height, BLOCK);
+fn signature(height: u64, is_new: bool) -> Value {
+    let mut vote = precommit(public_key(Kind::Ed25519), height, BLOCK);
+    if is_new {
+        vote.timestamp.as_mut().unwrap().seconds = OffsetDateTime::now_utc().unix_timestamp();
+    }
     let time = OffsetDateTime::from_unix_timestamp(vote.timestamp.unwrap().seconds).unwrap();
     json!({
         "block_id_flag": 2,

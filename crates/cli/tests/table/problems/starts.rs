@@ -185,6 +185,34 @@ fn by_default_an_unfrozen_key_waits_while_a_copy_signs() {
     world.sign_next();
 }
 
+/// Bug: the holder had no address of a chain node. It signed beside the copy that `status` showed.
+#[test]
+fn a_holder_without_a_witness_waits_for_the_copy_that_its_standby_sees() {
+    let mut world = World::with_key(Kind::Ed25519, 1);
+    world.add_machine(ALPHA);
+    world.sign_next();
+    let (node, url) = ChainNode::start(world.height);
+    node.lock().has_new_votes = true;
+    world.chain.witness = format!("rpc_addresses = ['{url}']\nlive_votes = 'none'\n");
+    world.add_machine(BETA);
+    let add_block = |world: &mut World, is_signed: bool| {
+        world.height += 1;
+        let mut node = node.lock();
+        node.signed.extend(is_signed.then_some(world.height));
+        node.height = world.height;
+    };
+    world.must("key freeze val --reason moved");
+    world.wait_for(&[Problem::ForeignSignature], true, |world| add_block(world, true));
+
+    // The copy is between two votes, so no witness freezes the key again.
+    world.wait_for(&[Problem::Waiting], true, |world| drop(world.must("key unfreeze val --reason why")));
+    assert!(world.refusal(ALPHA, world.height + 2, RIVAL).contains("signer beta has seen a copy"));
+
+    (0..2).for_each(|_| add_block(&mut world, false));
+    world.height += 1;
+    world.sign_next();
+}
+
 #[test]
 fn a_skip_ends_one_wait_and_is_in_the_audit_trail() {
     let mut world = World::with_key(Kind::Ed25519, 1);

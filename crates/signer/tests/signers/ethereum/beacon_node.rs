@@ -9,7 +9,7 @@
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -46,6 +46,8 @@ pub(super) struct View {
     pub(super) epoch: Option<u64>,
     /// The answer to each request for liveness, instead of the true one.
     pub(super) liveness: Option<Value>,
+    /// How long each answer about liveness takes.
+    pub(super) liveness_takes: Duration,
     /// It calls no validator live.
     pub(super) tracks_nothing: bool,
     /// `None`: the fork has no date.
@@ -90,6 +92,10 @@ async fn serve(stream: TcpStream, view: &interlock_host::Mutex<View>) -> std::io
     let mut body = vec![0; length.unwrap_or(0)];
     stream.read_exact(&mut body).await?;
     let path = head.split(' ').nth(1).unwrap_or_default();
+    if path.contains("liveness") {
+        let delay = view.lock().liveness_takes;
+        tokio::time::sleep(delay).await;
+    }
     let (status, answer) = match view.lock().answer(path, &serde_json::from_slice(&body).unwrap_or_default())
     {
         Ok(data) => (200, json!({"execution_optimistic": false, "data": data}).to_string()),

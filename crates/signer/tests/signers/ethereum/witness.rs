@@ -99,6 +99,27 @@ async fn by_default_a_key_waits_only_if_it_was_live_without_an_approval() {
     }
 }
 
+/// Bug: a look that took more than a second counted as one without a copy.
+#[tokio::test]
+async fn a_slow_node_is_heard_and_only_a_skip_ends_the_wait_beside_its_copy() {
+    let world = World::new().await;
+    let future = epoch_now() + 100;
+    world.remove(0);
+    world.add(0, attested(epoch_now() - 5));
+    let node = node().await;
+    let alpha = watching(&world, "alpha", &[&node], "").await;
+    wait_for_epochs(&node, 1).await;
+
+    node.view.lock().liveness_takes = std::time::Duration::from_secs(2);
+    let asked = node.asked("syncing");
+    eventually("the next round", async || (node.asked("syncing") > asked).then_some(())).await;
+    node.view.lock().attesting.insert(0);
+    assert_eq!(status_of(&alpha, 0, &vote(future)).await, 412);
+
+    world.guard.skip_wait(id(0));
+    wait_for_vote(&alpha, 0, future).await;
+}
+
 /// Requests during the outage leave local watermarks too, so the restored history alone would hide a copy.
 #[tokio::test]
 async fn a_restored_key_waits_only_if_it_was_live_after_the_loss_of_its_cluster() {
