@@ -38,6 +38,13 @@ impl World {
         self.must(&format!("key lift-quarantine val --attestation fenced --cluster-id {}", self.cluster_id));
     }
 
+    /// Alpha knows of the freeze, and could not begin. An unfreeze could overtake a request, so it sends none.
+    fn wait_for_own_refusal(&mut self) {
+        until("the own refusal", || {
+            self.refusal(ALPHA, self.height + 1, BLOCK).contains("frozen, quarantined or retired")
+        });
+    }
+
     /// Why this machine refuses to sign a block at this height.
     fn refusal(&mut self, index: usize, height: u64, block: u8) -> String {
         self.ask(&[index], height, block).remove(&index).unwrap().map(drop).unwrap_err().to_string()
@@ -171,10 +178,7 @@ fn by_default_an_unfrozen_key_waits_while_a_copy_signs() {
     (0..3).for_each(|_| add_block(&mut world, true));
     world.wait_for(&[Problem::Frozen], true, |_| {});
 
-    // An unfreeze could overtake this request. So the guard cluster must not get it.
-    until("the own refusal", || {
-        world.refusal(ALPHA, world.height + 1, BLOCK).contains("frozen, quarantined or retired")
-    });
+    world.wait_for_own_refusal();
 
     world.must("key unfreeze val --reason why");
     world.wait_for(&[Problem::Waiting], true, |_| {});
@@ -242,7 +246,7 @@ fn a_node_that_fails_once_still_shows_the_copy() {
     world.add_machine(ALPHA);
     world.sign_next();
     world.must("key freeze val --reason moved");
-    world.wait_for(&[Problem::Frozen], true, |_| {});
+    world.wait_for_own_refusal();
     world.must("key unfreeze val --reason back");
     world.wait_for(&[Problem::Frozen], false, |_| {});
 
@@ -251,7 +255,7 @@ fn a_node_that_fails_once_still_shows_the_copy() {
     (state.signed, state.height) = ((world.height..=height).collect(), height);
     (state.is_down, state.failures) = (false, 1);
     drop(state);
-    world.refusal(ALPHA, height + 2, BLOCK);
+    until("the wait", || world.refusal(ALPHA, height + 2, BLOCK).contains("a copy signs it"));
 }
 
 /// A CometBFT node never repeats a refused vote, so the refusal would halt its chain.
