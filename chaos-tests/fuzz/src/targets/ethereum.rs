@@ -40,12 +40,12 @@ fn answers() -> Vec<Vec<u8>> {
     let data = [
         json!({"genesis_time": "1606824023", "genesis_validators_root": root}),
         json!([{"index": "3", "validator": validator}]),
-        json!([{"index": "3", "is_live": false}]),
+        json!([{"index": "3", "is_live": false}, {"index": "4", "is_live": true}]),
         json!({"head_slot": "4000000000", "is_syncing": false}),
         json!({"total_rewards": [{"validator_index": "3", "source": "-1", "target": "900"}]}),
         json!({"GLOAS_FORK_EPOCH": "500000"}),
         (1..32).map(|slot| json!({"slot": slot.to_string(), "validator_index": "3"})).collect(),
-        json!({"root": root, "canonical": true, "header": {"message": {"proposer_index": "3"}}}),
+        json!({"root": root, "canonical": true, "header": {"message": {"proposer_index": "4"}}}),
         json!({"message": {"parent_root": root, "body": {"signed_execution_payload_bid": {"message": bid}}}}),
     ];
     vec![lines(&data.map(|data| json!({ "data": data })))]

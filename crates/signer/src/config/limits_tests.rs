@@ -224,7 +224,7 @@ fn keys_of_bakers_and_of_cometbft_share_a_signer() {
     assert_eq!(of_comet.chain(), ChainIdentity::Cometbft("chain-1".parse().unwrap()));
     assert_eq!(of_baker.chain(), ChainIdentity::Tezos("NetXdQprcVkpaWU".parse().unwrap()));
     assert!(matches!((&of_comet.place, &of_baker.place), (KeyPlace::File(_), KeyPlace::Octez(_))));
-    assert_eq!(of_comet.undecided, Undecided::Refuse);
+    assert_eq!(of_comet.undecided, Undecided::Automatic);
     let closed = TezosConfig {
         listen: "127.0.0.1:6732".parse().unwrap(),
         authorized_keys: Vec::new(),
