@@ -21,6 +21,7 @@ const BUFFER_BYTES: usize = 16 * 1024;
 enum State {
     Open,
     Cut,
+    Refusing,
     Closed,
 }
 
@@ -41,7 +42,7 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// Blocks while the link is disconnected. Returns false if it was closed.
+    /// Blocks while the link is disconnected. Returns false if it refuses, or was closed.
     fn wait_until_open(&self) -> bool {
         let state = self.changed.wait_while(self.lock(), |state| *state == State::Cut);
         *state.expect("no thread panics while it holds the state") == State::Open
@@ -96,6 +97,11 @@ impl Link {
         self.shared.set(State::Cut);
     }
 
+    /// Closes all connections, and each new one, like a host whose process has ended.
+    pub fn refuse(&self) {
+        self.shared.set(State::Refusing);
+    }
+
     /// Connects the link again. Kept bytes are delivered.
     pub fn heal(&self) {
         self.shared.set(State::Open);
@@ -114,7 +120,7 @@ impl Drop for Link {
 
 fn accept_all(listener: &TcpListener, targets: &[SocketAddr], shared: &Arc<Shared>) {
     let mut targets = targets.to_vec();
-    while shared.wait_until_open() {
+    while shared.wait_until_open() || !shared.closed() {
         match listener.accept() {
             Ok((near, _)) => {
                 let (shared, in_turn) = (Arc::clone(shared), targets.clone());
@@ -147,7 +153,7 @@ fn connect_and_pump(near: TcpStream, targets: &[SocketAddr], shared: &Arc<Shared
 fn pump(mut from: TcpStream, mut to: TcpStream, shared: &Shared) {
     let mut buffer = [0_u8; BUFFER_BYTES];
     let patient = from.set_read_timeout(Some(READ_PATIENCE));
-    while patient.is_ok() && !shared.closed() {
+    while patient.is_ok() && !matches!(*shared.lock(), State::Refusing | State::Closed) {
         let count = match from.read(&mut buffer) {
             Ok(0) => break,
             Ok(count) => count,

@@ -16,13 +16,21 @@ const TIMING: Timing =
 
 /// Starts a new cluster with `count` nodes. Their files are deleted with the returned `NodeFiles`.
 pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
+    nodes_with(count, |_| {}).await
+}
+
+/// Like [`nodes`], with changed settings.
+pub(crate) async fn nodes_with(
+    count: u64,
+    change: impl FnOnce(&mut [NodeConfig]),
+) -> (Vec<RunningNode>, NodeFiles) {
     let dir = NodeFiles::new().unwrap();
     let authority = CaDirectory::new(dir.path());
     let address = || SocketAddr::from(([127, 0, 0, 1], interlock_testkit::ports::free_port().unwrap()));
     let members: Vec<Member> = (1..=count)
         .map(|id| Member { id, peer_address: address().to_string(), client_address: address().to_string() })
         .collect();
-    let configs: Vec<NodeConfig> = members
+    let mut configs: Vec<NodeConfig> = members
         .iter()
         .map(|member| NodeConfig {
             node_id: member.id,
@@ -50,6 +58,7 @@ pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
             webhook: Vec::new(),
         })
         .collect();
+    change(&mut configs);
     let cluster = format(&configs[0], None).unwrap();
     for config in &configs[1..] {
         format(config, Some(cluster)).unwrap();

@@ -338,6 +338,8 @@ fn start_raft_tasks(
         stopping.clone(),
         follow_members(Arc::clone(peers), roles.clone(), shared.state.clone()),
     ));
+    let replacing = shared.leadership.clone().replace_lost_leaders(shared.asker.clone(), network.clone());
+    tasks.spawn(until(stopping.clone(), replacing));
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), limit_log(raft.clone(), log, storage)));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));

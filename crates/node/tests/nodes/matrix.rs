@@ -28,6 +28,7 @@ const MATRIX: &str = "
     interlock.raft.v1.Raft/InstallSnapshot                           n
     interlock.raft.v1.Raft/Introduce                                 n
     interlock.raft.v1.Raft/KnownRules                                n
+    interlock.raft.v1.Raft/LeaderLost                                n
     interlock.raft.v1.Raft/PreVote                                   n
     interlock.raft.v1.Raft/Region                                    n
     interlock.raft.v1.Raft/SnapshotOffset                            n

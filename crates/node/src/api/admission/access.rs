@@ -38,7 +38,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 75] = [
+pub(crate) const METHODS: [Method; 76] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -50,6 +50,7 @@ pub(crate) const METHODS: [Method; 75] = [
     method("/interlock.raft.v1.Raft/InstallSnapshot", NODE, Kind::Stream),
     method("/interlock.raft.v1.Raft/Introduce", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/KnownRules", NODE, Kind::Plain),
+    method("/interlock.raft.v1.Raft/LeaderLost", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/PreVote", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/Region", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/SnapshotOffset", NODE, Kind::Plain),

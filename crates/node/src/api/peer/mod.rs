@@ -9,6 +9,7 @@ use crate::api::Shared;
 use crate::api::admission::caller::caller;
 use crate::api::answer::{Reply, internal};
 use crate::consensus::divergence::PeerReports;
+use crate::consensus::leadership::answer_lost;
 use crate::consensus::raft::{append_in, snapshot_in, wire};
 use crate::placement::trials::NodeTrials;
 use interlock_core::book::RULES_NEWEST;
@@ -76,6 +77,13 @@ impl Raft for PeerService {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::vote_request_from_wire(request.into_inner(), self.own_vote().await?)?;
         let response = self.shared.raft.pre_vote(parsed).await.map_err(fatal)?;
+        Ok(Response::new(wire::vote_response_to_wire(self.shared.peers.presence(), &response)))
+    }
+
+    async fn leader_lost(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteResponse> {
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let vote = wire::vote_from_wire(request.into_inner().vote)?;
+        let response = answer_lost(&self.shared.raft, &self.shared.asker, vote).await.map_err(fatal)?;
         Ok(Response::new(wire::vote_response_to_wire(self.shared.peers.presence(), &response)))
     }
 

@@ -33,6 +33,7 @@ enum Call {
     AppendStream,
     Vote,
     PreVote,
+    LeaderLost,
     SnapshotOffset,
     InstallSnapshot,
     Introduce,
@@ -44,11 +45,12 @@ enum Call {
 }
 
 /// The answer to a transfer does not describe the disk of the peer.
-const CALLS_WITH_PRESENCE: [Call; 11] = [
+const CALLS_WITH_PRESENCE: [Call; 12] = [
     Call::Append,
     Call::AppendStream,
     Call::Vote,
     Call::PreVote,
+    Call::LeaderLost,
     Call::SnapshotOffset,
     Call::InstallSnapshot,
     Call::Introduce,
@@ -155,6 +157,10 @@ impl Raft for FakePeer {
         self.voted(Call::PreVote)
     }
 
+    async fn leader_lost(&self, _: Request<proto::VoteRequest>) -> Answer<proto::VoteResponse> {
+        self.voted(Call::LeaderLost)
+    }
+
     async fn snapshot_offset(
         &self,
         _: Request<proto::SnapshotHeader>,
@@ -240,6 +246,9 @@ async fn send(node: &LoneNode, to: &GuardNode, call: Call) -> Option<String> {
         },
         Call::Vote => error_text(peer.vote(VoteRequest::new(vote, None), option).await),
         Call::PreVote => error_text(peer.pre_vote(VoteRequest::new(vote, None), option).await),
+        Call::LeaderLost => {
+            error_text(peer.leader_lost(&VoteRequest::new(vote, None), option.soft_ttl()).await)
+        }
         Call::SnapshotOffset | Call::InstallSnapshot => {
             let snapshot =
                 Snapshot { meta: SnapshotMeta::default(), snapshot: SnapshotData::from_bytes(Vec::new()) };
@@ -392,6 +401,7 @@ async fn receive(node: &LoneNode, sender: proto::Sender, call: Call) -> Option<S
         },
         Call::Vote => error_text(client.vote(request(vote)).await),
         Call::PreVote => error_text(client.pre_vote(request(vote)).await),
+        Call::LeaderLost => error_text(client.leader_lost(request(vote)).await),
         Call::SnapshotOffset => error_text(client.snapshot_offset(request(header)).await),
         Call::InstallSnapshot => {
             let chunk = proto::SnapshotChunk { kind: Some(proto::snapshot_chunk::Kind::Header(header)) };

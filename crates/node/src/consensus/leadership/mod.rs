@@ -1,4 +1,4 @@
-//! Knows the present leader (`present`), and transfers leadership to another voter within a time limit.
+//! Knows the present leader (`present`), replaces one that has ended (`lost`), and transfers leadership to another voter within a time limit.
 //!
 //! From the start of a transfer, the leader in openraft refuses every proposal and sends no heartbeats. If the
 //! target starts no election within an election timeout, any voter may win the next one, including the old leader.
@@ -7,8 +7,12 @@
 //! runs at a time.
 
 mod agents;
+mod lost;
+#[cfg(test)]
+mod lost_tests;
 mod present;
 
+pub(crate) use lost::answer_lost;
 pub(crate) use present::{hears_majority, is_sole_voter, present_leader, wait_for_quorum};
 
 use crate::consensus::membership::{behind, listed, silence};
@@ -75,7 +79,7 @@ fn known(number: Option<u64>) -> String {
     number.map_or_else(|| "an unknown number of".to_owned(), |number| number.to_string())
 }
 
-/// The leader of `term` has asked this node to replace it.
+/// This node is about to replace the leader of `term`.
 #[derive(Clone, Copy)]
 struct Takeover {
     term: u64,
@@ -110,13 +114,16 @@ impl Leadership {
 
     /// Records the start of a transfer. Call this for the transfers of other leaders too: they tell all voters.
     pub(crate) fn note_transfer(&self, to: u64, term: u64) {
-        let now = Instant::now();
-        self.memory().record_transfer(now.into_std());
+        self.memory().record_transfer(Instant::now().into_std());
 
         if to == self.raft.metrics().borrow_watched().id {
-            let until = now + Duration::from_millis(self.raft.config().election_timeout_max);
-            *self.takeover.lock() = Some(Takeover { term, until });
+            self.expect_takeover(term);
         }
+    }
+
+    fn expect_takeover(&self, term: u64) {
+        let until = Instant::now() + Duration::from_millis(self.raft.config().election_timeout_max);
+        *self.takeover.lock() = Some(Takeover { term, until });
     }
 
     /// Waits for the end of the election, if the leadership is moving to this node. The old leader already sends its

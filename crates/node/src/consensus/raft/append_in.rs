@@ -8,6 +8,7 @@ use crate::consensus::raft::append_out::STALL;
 use crate::consensus::raft::conclude::{self, Syncs};
 use crate::consensus::raft::last_sender::LastSender;
 use crate::consensus::raft::peers::Peers;
+use crate::consensus::raft::streams::OpenStream;
 use crate::consensus::raft::wire;
 use futures::{Stream, StreamExt as _, stream};
 use interlock_proto::raft as proto;
@@ -34,6 +35,7 @@ struct Requests {
     failure: Failure,
     /// The sync that the newest request has announced, and when it arrived.
     announced: watch::Sender<Option<(LogId, Instant)>>,
+    _counted: OpenStream,
 }
 
 /// Passes the requests of node `owner` to openraft, and returns its answers.
@@ -54,6 +56,7 @@ pub(crate) fn serve(
         last_sender: LastSender::default(),
         failure,
         announced,
+        _counted: peers.streams.open(owner),
     };
     let failure = Arc::clone(&requests.failure);
     let requests = stream::unfold(requests, |mut requests| async {

@@ -1,6 +1,6 @@
 //! Rare questions to peers, each on a new connection. `probe` has those before a membership change.
 
-use crate::consensus::raft::network::lazy_client;
+use crate::consensus::raft::network::{is_connection_broken, lazy_client};
 use crate::consensus::raft::peers::Peers;
 use crate::consensus::raft::{CONNECT_TIMEOUT, with_timeout};
 use futures::future::join_all;
@@ -86,6 +86,11 @@ impl PeerAsker {
         let answer = self.answer(client.known_rules(with_timeout(question, ANSWER_TIMEOUT))).await?;
         self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer.newest)
+    }
+
+    /// Whether a new connection to the node fails. A node that is only slow, or that refuses the question, still runs.
+    pub(crate) async fn cannot_connect(&self, node_id: u64, node: &GuardNode) -> bool {
+        self.rules_of(node_id, node).await.is_err_and(|status| is_connection_broken(&status))
     }
 
     pub(super) fn client(

@@ -22,6 +22,7 @@ mod quorum_loss;
 mod roles;
 pub(crate) mod snapshot_in;
 mod snapshot_out;
+mod streams;
 mod syncs;
 mod tasks;
 pub(crate) mod wire;

@@ -123,7 +123,7 @@ where
 }
 
 /// Whether the connection broke. An answer of the peer and a timeout do not count.
-fn is_connection_broken(status: &Status) -> bool {
+pub(super) fn is_connection_broken(status: &Status) -> bool {
     std::error::Error::source(status).is_some() && status.code() != Code::Cancelled
 }
 
@@ -154,16 +154,30 @@ impl Peer {
     async fn ask_for_vote<Fut: Future<Output = Result<Response<proto::VoteResponse>, Status>>>(
         &mut self,
         rpc: &VoteRequest<TypeConfig>,
-        option: &RPCOption,
+        limit: Duration,
         send: impl Fn(RaftClient<Channel>, Request<proto::VoteRequest>) -> Fut,
     ) -> Result<VoteResponse<TypeConfig>, Status> {
         let client = self.client(Lane::Talk)?;
         let message = wire::vote_request_to_wire(self.sender(), rpc);
-        let ask = || send(client.clone(), with_timeout(message.clone(), option.soft_ttl()));
+        let ask = || send(client.clone(), with_timeout(message.clone(), limit));
         let answer = ask_with_one_retry(ask).await;
         let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         wire::vote_response_from_wire(response)
+    }
+
+    /// Asks whether the peer has lost the leader of this vote too.
+    pub(crate) async fn leader_lost(
+        &mut self,
+        question: &VoteRequest<TypeConfig>,
+        limit: Duration,
+    ) -> Result<VoteResponse<TypeConfig>, Status> {
+        self.ask_for_vote(
+            question,
+            limit,
+            |mut client, request| async move { client.leader_lost(request).await },
+        )
+        .await
     }
 
     /// One round trip on the open channel, with a question that costs the peer nothing. The caller limits the wait.
@@ -252,8 +266,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let call =
-            self.ask_for_vote(&rpc, &option, |mut client, request| async move { client.vote(request).await });
+        let call = self.ask_for_vote(&rpc, option.soft_ttl(), |mut client, request| async move {
+            client.vote(request).await
+        });
         call.await.map_err(unreachable)
     }
 
@@ -263,8 +278,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let call = self
-            .ask_for_vote(&rpc, &option, |mut client, request| async move { client.pre_vote(request).await });
+        let call = self.ask_for_vote(&rpc, option.soft_ttl(), |mut client, request| async move {
+            client.pre_vote(request).await
+        });
         call.await.map_err(unreachable)
     }
 

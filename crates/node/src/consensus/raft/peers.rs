@@ -8,6 +8,7 @@ use crate::config::PeerOverride;
 use crate::consensus::membership::{Steady, highest_id};
 use crate::consensus::raft::admission::Admission;
 use crate::consensus::raft::quorum_loss::QuorumLoss;
+use crate::consensus::raft::streams::Streams;
 use crate::consensus::raft::syncs::SyncNotices;
 use crate::consensus::raft::{Addresses, LocalNode, wire};
 use interlock_health::Problem;
@@ -35,6 +36,7 @@ pub(crate) struct Peers {
     pub(crate) steady: Steady,
     pub(crate) addresses: Addresses,
     pub(super) quorum_loss: QuorumLoss,
+    pub(crate) streams: Streams,
     pub(crate) sync_notices: Arc<SyncNotices>,
     /// Commits that this node concluded before its leader announced them.
     pub(crate) concluded: Counter,
@@ -79,6 +81,7 @@ impl Peers {
             steady,
             addresses: Addresses::default(),
             quorum_loss: QuorumLoss::default(),
+            streams: Streams::default(),
             sync_notices: Arc::default(),
             concluded: Counter::default(),
             is_distant: AtomicBool::new(false),

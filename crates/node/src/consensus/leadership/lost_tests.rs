@@ -1,0 +1,163 @@
+//! The timers of elections are off here. So only the loss of a leader can begin a new term.
+
+use super::lost::{Orphan, successor};
+use crate::RunningNode;
+use crate::config::{NodeConfig, PeerOverride};
+use crate::consensus::raft::PeerAsker;
+use crate::test_nodes::{eventually, nodes_with};
+use interlock_store::{GuardNode, LeaderId, LogId, Membership};
+use interlock_testkit::NodeFiles;
+use interlock_testkit::link::Link;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Nodes with one link for each direction between two of them.
+struct Linked {
+    nodes: BTreeMap<u64, RunningNode>,
+    /// By the node that connects, and the node that listens.
+    links: BTreeMap<(u64, u64), Link>,
+    leader: u64,
+    term: u64,
+    _files: NodeFiles,
+}
+
+fn link_all(configs: &mut [NodeConfig]) -> BTreeMap<(u64, u64), Link> {
+    let mut links = BTreeMap::new();
+    for config in configs {
+        for member in config.member.iter().filter(|member| member.id != config.node_id) {
+            let link = Link::to(member.peer_address.parse().unwrap()).unwrap();
+            let (instead_of, address) = (member.peer_address.clone(), link.address().to_string());
+            config.peer_override.push(PeerOverride { id: member.id, instead_of, address });
+            links.insert((config.node_id, member.id), link);
+        }
+    }
+    links
+}
+
+/// The leader and the term, if all these nodes agree on them.
+fn agreed(nodes: &BTreeMap<u64, RunningNode>) -> Option<(u64, u64)> {
+    let seen = |node: &RunningNode| {
+        let roles = node.roles.borrow();
+        Some((roles.current_leader?, roles.vote.leader_id.term))
+    };
+    let first = seen(nodes.values().next()?)?;
+    nodes.values().all(|node| seen(node) == Some(first)).then_some(first)
+}
+
+impl Linked {
+    async fn start(count: u64) -> Self {
+        let mut links = BTreeMap::new();
+        let (nodes, _files) = nodes_with(count, |configs| links = link_all(configs)).await;
+        let nodes: BTreeMap<u64, RunningNode> = (1..).zip(nodes).collect();
+
+        let (leader, term) = eventually("a leader that each follower hears", async || {
+            let is_heard = |&(leader, _): &(u64, u64)| {
+                nodes.iter().all(|(id, node)| *id == leader || node.network.peers.streams.has_any(leader))
+            };
+            let found = agreed(&nodes).filter(is_heard);
+            nodes.values().for_each(|node| node.raft.runtime_config().elect(found.is_none()));
+            found
+        })
+        .await;
+        Self { nodes, links, leader, term, _files }
+    }
+
+    fn followers(&self) -> Vec<u64> {
+        self.nodes.keys().copied().filter(|id| *id != self.leader).collect()
+    }
+
+    /// Only these links close their connections. Returns when each follower has noticed the change.
+    async fn refuse_only(&self, refusing: &[(u64, u64)]) {
+        self.links.values().for_each(Link::heal);
+        refusing.iter().for_each(|ends| self.links[ends].refuse());
+
+        for follower in self.followers() {
+            let streams = &self.nodes[&follower].network.peers.streams;
+            let should_hear = !refusing.contains(&(self.leader, follower));
+            let has_noticed = async || (streams.has_any(self.leader) == should_hear).then_some(());
+            eventually("streams that match the links", has_noticed).await;
+        }
+    }
+
+    /// Does what each follower does by itself after a stream has ended, and waits for the result.
+    async fn let_followers_decide(&self) {
+        for node in self.followers().iter().map(|id| &self.nodes[id]) {
+            let asker = PeerAsker { tls: node.health.tls.clone(), peers: node.network.peers.clone() };
+            node.leadership.replace_if_lost(&asker, &node.network).await.unwrap();
+        }
+    }
+
+    async fn terms(&self) -> BTreeSet<u64> {
+        let mut terms = BTreeSet::new();
+        for node in self.nodes.values() {
+            terms.insert(node.raft.with_raft_state(|state| state.vote_ref().leader_id.term).await.unwrap());
+        }
+        terms
+    }
+
+    async fn stop(self) {
+        futures::future::join_all(self.nodes.into_values().map(RunningNode::shutdown)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_has_ended_is_replaced_without_a_timeout_in_one_election() {
+    for count in [3, 5] {
+        let mut cluster = Linked::start(count).await;
+        cluster.nodes.remove(&cluster.leader).unwrap().shutdown().await;
+        // The end of a process closes its connections. Here, the process goes on.
+        let own_links = cluster.links.iter().filter(|((from, _), _)| *from == cluster.leader);
+        own_links.for_each(|(_, link)| link.refuse());
+
+        let replaced = async || agreed(&cluster.nodes).filter(|(leader, _)| *leader != cluster.leader);
+        let (_, term) = eventually("another leader", replaced).await;
+        assert_eq!(term, cluster.term + 1, "{count} nodes");
+        cluster.stop().await;
+    }
+}
+
+/// All cases run in one term. So each follower loses the leader several times, and must not remember that.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_stays_while_one_of_two_followers_hears_or_reaches_it() {
+    let cluster = Linked::start(3).await;
+    let both_ways = |follower| [(cluster.leader, follower), (follower, cluster.leader)];
+    let all: Vec<(u64, u64)> = cluster.followers().into_iter().flat_map(both_ways).collect();
+
+    for case in 0..0b1111_u8 {
+        let is_refusing = |(bit, ends): (u8, &(u64, u64))| (case >> bit & 1 == 1).then_some(*ends);
+        let refusing: Vec<(u64, u64)> = (0..).zip(&all).filter_map(is_refusing).collect();
+        cluster.refuse_only(&[]).await;
+        cluster.refuse_only(&refusing).await;
+        cluster.let_followers_decide().await;
+        assert_eq!(cluster.terms().await, BTreeSet::from([cluster.term]), "with {refusing:?}");
+    }
+
+    cluster.refuse_only(&all).await;
+    let is_replaced = async || {
+        cluster.let_followers_decide().await;
+        cluster.terms().await.contains(&(cluster.term + 1)).then_some(())
+    };
+    eventually("an election", is_replaced).await;
+    cluster.stop().await;
+}
+
+#[test]
+fn the_successor_has_the_newest_log_and_needs_each_majority() {
+    let members = |configs: &[&[u64]]| {
+        let nodes: BTreeMap<u64, GuardNode> = (1..=5).map(|id| (id, GuardNode::default())).collect();
+        Membership::new(configs.iter().map(|ids| ids.iter().copied().collect()).collect(), nodes).unwrap()
+    };
+    let orphan = |node_id, term, index| Orphan {
+        last_log: Some(LogId::new(LeaderId { term, node_id: 1 }, index)),
+        node_id,
+    };
+
+    let three = members(&[&[1, 2, 3]]);
+    assert_eq!(successor(&[orphan(2, 1, 7), orphan(3, 1, 7)], &three), Some(3));
+    assert_eq!(successor(&[orphan(2, 1, 8), orphan(3, 1, 7)], &three), Some(2));
+    assert_eq!(successor(&[orphan(2, 2, 5), orphan(3, 1, 7)], &three), Some(2));
+    assert_eq!(successor(&[orphan(2, 1, 7)], &three), None);
+
+    let joint = members(&[&[1, 2, 3], &[3, 4, 5]]);
+    assert_eq!(successor(&[orphan(2, 1, 7), orphan(3, 1, 7)], &joint), None);
+    assert_eq!(successor(&[orphan(2, 1, 7), orphan(3, 1, 7), orphan(4, 1, 7)], &joint), Some(4));
+}
