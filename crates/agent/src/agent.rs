@@ -127,6 +127,7 @@ impl Agent {
         background.spawn(memory.clone().keep_saving(caller.is_active.subscribe()));
         let (notes, ended) = start_control(config, timeline, &me, caller)?;
         let check_in = CheckIn::of_service(&tls, &config.state_dir);
+        check_in.change(|report| report.region = config.region.as_ref().map(|it| it.as_str().to_owned()));
         background.spawn(channels.clone().keep_checking_in(check_in.clone()));
         Ok(Self { me, notes, ended, channels, check_in, memory, _background: background, _lock: lock })
     }

@@ -7851,6 +7851,9 @@ pub struct ProcessReport {
     /// Only to a guard node: why a running key would not start again. A list of the fleet has it as `start_error`.
     #[prost(string, optional, tag = "10")]
     pub key_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only of an agent, which renews at the leader alone. So the next leader knows its region too.
+    #[prost(string, optional, tag = "11")]
+    pub region: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A request for a certificate, and who vouches for it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

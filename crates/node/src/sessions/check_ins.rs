@@ -1,5 +1,6 @@
 //! What guard nodes, signers and agents have lately reported to this node. It is only in memory.
 
+use interlock_core::SignerId;
 use interlock_core::fleet::Process;
 use interlock_health::{Receivers, one_line};
 use interlock_host::Mutex;
@@ -90,6 +91,13 @@ impl CheckIns {
         by_owner.values().flatten().cloned().collect()
     }
 
+    /// The agents that have lately named their region.
+    pub(crate) fn regions(&self) -> Vec<(SignerId, String)> {
+        let of_agent =
+            |reported: Reported| Some((reported.owner.name.parse().ok()?, reported.report.region?));
+        self.recent().into_iter().filter_map(of_agent).collect()
+    }
+
     /// Of those of these guard nodes that have reported lately.
     pub(crate) fn receivers(&self, nodes: impl Iterator<Item = u64>) -> Receivers {
         let by_owner = self.by_owner.lock();
@@ -113,6 +121,7 @@ fn printable(report: &v1::ProcessReport) -> v1::ProcessReport {
         certificate_error: report.certificate_error.as_deref().map(one_line),
         start_error: report.start_error.as_deref().map(one_line),
         key_error: report.key_error.as_deref().map(one_line),
+        region: report.region.as_deref().map(one_line),
         receivers: report.receivers.iter().take(RECEIVERS_MAX).copied().collect(),
     }
 }

@@ -54,6 +54,29 @@ fn guard_nodes_fail_one_after_another() {
     });
 }
 
+/// Bug: only the leader knew the region of an agent. So each agent at the leader's site got an incident of its own.
+#[test]
+fn an_agent_belongs_to_its_site_after_the_leader_there_is_gone() {
+    let mut world = World::formatted(Kind::Identity, 3);
+    let move_to_site = |text| format!("region = 'far'\n{text}");
+    world.edit("guard-3/node.toml", move_to_site);
+    world.start_nodes();
+    world.add_key();
+    until("node 3 to lead", || world.run("cluster transfer-leader --to 3").status.success());
+    world.install(BETA, "");
+    world.edit("beta/signer.toml", move_to_site);
+    world.start_machine(BETA);
+
+    until("the agent at the leader", || world.overview(3)["signers"][0]["region"] == "far");
+    for id in [1, 2] {
+        until("each follower to know the site", || world.overview(id)["members"][2]["region"] == "far");
+    }
+    world.raises(&[Problem::SiteDown], |world| {
+        world.nodes.remove(&3);
+        world.machines[BETA].kill();
+    });
+}
+
 #[test]
 fn an_operator_installs_wrong_files() {
     let mut world = World::with_key(Kind::Ed25519, 1);

@@ -220,7 +220,7 @@ impl Monitor {
         self.memory.own_problems.lock().clone()
     }
 
-    /// A signer is forgotten when it has neither a session nor a problem.
+    /// A signer is forgotten when it has no session, no check-in and no problem.
     fn signer_sites(&self, looks: &mut Looks) -> BTreeMap<Subject, String> {
         if let Some((last, _)) =
             self.memory.last.borrow().as_ref().filter(|(last, _)| last.viewpoint == Viewpoint::Leader)
@@ -232,6 +232,10 @@ impl Monitor {
                 looks.signer_sites.insert(Subject::Signer(holder.signer.clone()), session.region.clone());
             }
         });
+
+        // An agent renews only at the leader. If both were at one site, the next leader has only its check-ins.
+        let of_agents = self.sessions.check_ins.regions().into_iter();
+        looks.signer_sites.extend(of_agents.map(|(agent, region)| (Subject::Signer(agent), region)));
         looks.signer_sites.clone()
     }
 
