@@ -8,6 +8,7 @@ use crate::test_nodes::{eventually, nodes_with};
 use interlock_store::{GuardNode, LeaderId, LogId, Membership};
 use interlock_testkit::NodeFiles;
 use interlock_testkit::link::Link;
+use openraft::async_runtime::WatchReceiver as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Nodes with one link for each direction between two of them.
@@ -43,6 +44,14 @@ fn agreed(nodes: &BTreeMap<u64, RunningNode>) -> Option<(u64, u64)> {
     nodes.values().all(|node| seen(node) == Some(first)).then_some(first)
 }
 
+/// A founder knows no members while the first leader replaces its first entry. So wait for an entry of the term.
+fn follows(node: &RunningNode, leader: u64, term: u64) -> bool {
+    let applied = node.raft.metrics().borrow_watched().last_applied;
+    let hears_leader =
+        node.network.peers.local.node_id == leader || node.network.peers.streams.has_any(leader);
+    hears_leader && applied.is_some_and(|entry| entry.leader_id.term == term)
+}
+
 impl Linked {
     async fn start(count: u64) -> Self {
         let mut links = BTreeMap::new();
@@ -50,10 +59,9 @@ impl Linked {
         let nodes: BTreeMap<u64, RunningNode> = (1..).zip(nodes).collect();
 
         let (leader, term) = eventually("a leader that each follower hears", async || {
-            let is_heard = |&(leader, _): &(u64, u64)| {
-                nodes.iter().all(|(id, node)| *id == leader || node.network.peers.streams.has_any(leader))
-            };
-            let found = agreed(&nodes).filter(is_heard);
+            let are_settled =
+                |&(leader, term): &(u64, u64)| nodes.values().all(|it| follows(it, leader, term));
+            let found = agreed(&nodes).filter(are_settled);
             nodes.values().for_each(|node| node.raft.runtime_config().elect(found.is_none()));
             found
         })
