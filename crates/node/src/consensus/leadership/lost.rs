@@ -123,16 +123,20 @@ impl Leadership {
             return Ok(());
         }
 
-        // Both take a round trip, so they run at the same time.
-        let (is_lost, mut orphans) =
-            join(loses_leader(raft, asker, &following), other_orphans(raft, network, &following)).await;
+        let own_check = async {
+            let is_lost = loses_leader(raft, asker, &following).await;
+            if is_lost {
+                self.expect_takeover(following.vote.leader_id.term);
+            }
+            is_lost
+        };
+        let (is_lost, mut orphans) = join(own_check, other_orphans(raft, network, &following)).await;
         orphans.push(Orphan { last_log: following.last_log, node_id });
         if !is_lost || hears_leader() || successor(&orphans, &following.members) != Some(node_id) {
             return Ok(());
         }
 
         tracing::info!(leader = following.leader(), "a majority has lost the leader: starting an election");
-        self.expect_takeover(following.vote.leader_id.term);
         // openraft does nothing if this node has another vote by now.
         let transfer = TransferLeaderRequest::new(following.vote, node_id, following.last_log);
         raft.handle_transfer_leader(transfer).await.map(drop)

@@ -79,11 +79,11 @@ fn known(number: Option<u64>) -> String {
     number.map_or_else(|| "an unknown number of".to_owned(), |number| number.to_string())
 }
 
-/// This node is about to replace the leader of `term`.
+/// The leader of `term` has asked this node to replace it, or this node has lost it.
 #[derive(Clone, Copy)]
 struct Takeover {
     term: u64,
-    /// If no leader is elected by then, the transfer has probably failed.
+    /// If no leader is elected by then, the election has probably failed.
     until: Instant,
 }
 
@@ -126,8 +126,8 @@ impl Leadership {
         *self.takeover.lock() = Some(Takeover { term, until });
     }
 
-    /// Waits for the end of the election, if the leadership is moving to this node. The old leader already sends its
-    /// callers here. If this node refused them, they would ask the other nodes in turn, for several round trips.
+    /// Waits for the end of the election, if the leadership is moving to this node, or its leader is lost. If this node
+    /// refused the callers, they would ask the other nodes in turn, for several round trips.
     pub(crate) async fn wait_for_takeover(&self) {
         let Some(Takeover { term, until }) = self.takeover.lock().take() else { return };
         let has_leader = |metrics: &RaftMetrics<TypeConfig>| {
