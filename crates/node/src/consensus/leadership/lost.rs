@@ -1,8 +1,8 @@
 //! Replaces a leader whose process has ended, without waiting for an election timeout (ADR 0055).
 //!
-//! A node has *lost* its leader if no stream of that leader is open, and a new connection to it fails. If a majority has
-//! lost it, the voter with the newest log starts the election of a transfer. Invariant: the questions change nothing at
-//! any node, so a leader that a majority hears or reaches keeps its lease. Raft alone decides who wins.
+//! A node has *lost* its leader if no stream of that leader is open, and a new connection to it fails. If a majority
+//! has lost it, the voter with the newest log starts the election of a transfer. Invariant: the questions change no
+//! vote and no lease, so a leader stays unless a majority has lost it at one time. Raft alone decides who wins.
 
 use super::Leadership;
 use crate::consensus::membership::is_majority;

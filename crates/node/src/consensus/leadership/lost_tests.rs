@@ -86,7 +86,7 @@ impl Linked {
         }
     }
 
-    /// Does what each follower does by itself after a stream has ended, and waits for the result.
+    /// Does what each follower does automatically after a stream has ended, and waits for the result.
     async fn let_followers_decide(&self) {
         for node in self.followers().iter().map(|id| &self.nodes[id]) {
             let asker = PeerAsker { tls: node.health.tls.clone(), peers: node.network.peers.clone() };

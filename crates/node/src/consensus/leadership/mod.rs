@@ -1,4 +1,5 @@
-//! Knows the present leader (`present`), replaces one that has ended (`lost`), and transfers leadership to another voter within a time limit.
+//! Knows the present leader (`present`), replaces one that has ended (`lost`), and transfers leadership to another
+//! voter within a time limit.
 //!
 //! From the start of a transfer, the leader in openraft refuses every proposal and sends no heartbeats. If the
 //! target starts no election within an election timeout, any voter may win the next one, including the old leader.
