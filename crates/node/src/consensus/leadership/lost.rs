@@ -2,7 +2,7 @@
 //!
 //! A node has *lost* its leader if no stream of that leader is open, and a new connection to it fails. If a majority
 //! has lost it, the voter with the newest log starts the election of a transfer. Invariant: the questions change no
-//! vote and no lease, so a leader stays unless a majority has lost it at one time. Raft alone decides who wins.
+//! vote and no lease, so a leader stays unless a majority has just lost it. Raft alone decides who wins.
 
 use super::Leadership;
 use crate::consensus::membership::is_majority;
