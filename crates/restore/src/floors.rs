@@ -7,8 +7,9 @@
 //! heights above the record. A statement covers nothing if any other source disproves it.
 
 use super::compare::{Compared, compare};
+use super::later::{newest_watermark, passed_height, stopped_by};
 use super::signatures::{Signature, Signatures, duty_height, epoch_height, is_stated, jump_limit};
-use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS, Proof};
+use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
@@ -188,33 +189,6 @@ fn floor(
         silent_signers: record.signers.iter().filter(|signer| !named.contains(signer)).cloned().collect(),
         claims,
         statements,
-    })
-}
-
-fn newest_watermark<'a>(key: KeyId, about: &[(usize, &'a FloorSource)]) -> Option<Signature<'a>> {
-    let all = about.iter().filter_map(|(_, source)| match source {
-        FloorSource::Watermark { claim, .. } => {
-            Some(Signature { height: duty_height(claim), key, source: Some(source) })
-        }
-        _ => None,
-    });
-    all.max_by_key(|signature| signature.height)
-}
-
-/// The height of a source that shows more than the record and each local watermark. `own` is the newest of those.
-fn passed_height(source: &FloorSource, record: &KeyRecord, own: Option<Signature<'_>>) -> Option<u64> {
-    let FloorSource::Reached { height, by, .. } = source else { return None };
-    let known = record.reach_height().max(own.map_or(0, |signature| signature.height));
-
-    // A signer may have died between an approval and its own mark, and the chain may wait for that vote.
-    let explained = if *by == Proof::Memory { known.saturating_add(1) } else { known };
-    (*height > explained && record.chain.protocol() == Protocol::Cometbft).then_some(*height)
-}
-
-fn stopped_by(record: &KeyRecord, about: &[(usize, &FloorSource)]) -> Option<SignerId> {
-    about.iter().find_map(|(_, source)| match source {
-        FloorSource::Stopped { signer, .. } if !record.state.stays_stopped() => Some(signer.clone()),
-        _ => None,
     })
 }
 

@@ -9,6 +9,7 @@
 
 mod compare;
 mod floors;
+mod later;
 mod procedure;
 mod signatures;
 mod sources;
