@@ -177,6 +177,6 @@ mod tests {
     fn the_table_in_the_project_reads() {
         let text = std::fs::read_to_string(workspace_root().join(TABLE)).unwrap();
         let limits: Limits = serde_json::from_str(&text).unwrap();
-        assert_eq!(limits.len(), 21);
+        assert_eq!(limits.len(), 22);
     }
 }

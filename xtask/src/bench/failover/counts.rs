@@ -1,4 +1,5 @@
-//! Counts of whole votes for `cargo xtask bench gate`, on three sites: one-way trips, fsyncs, messages and bytes.
+//! Counts of whole votes for `cargo xtask bench gate`, on three sites: one-way trips, fsyncs, messages, bytes and
+//! wake-ups.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,6 +28,9 @@ pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64
     let mut counts = BTreeMap::new();
     let idle = with_sites(&whole, near, |sites| sites.idle_calls(TIME))?;
     counts.insert("messages_per_idle_second".to_owned(), idle.messages);
+    // The tracer would stop each thread at each system call.
+    let votes = with_sites(&whole, Plan::at(0), |sites| sites.votes_led_from(0, TIME))?;
+    counts.insert("wake_ups_per_vote".to_owned(), votes.wake_ups_per_vote());
     with_sites(&whole, far, |sites| count(sites, 1, "vote_beside_follower", &mut counts))?;
     with_sites(&split, far, |sites| {
         count(sites, 0, "split_vote", &mut counts)?;

@@ -56,6 +56,7 @@ struct Column {
     /// With what the processes use between the votes.
     vote_processor_ms: Option<f64>,
     vote_processor_without_idle_ms: Option<f64>,
+    vote_wake_ups: Option<f64>,
     silence_after_kill_ms: Option<f64>,
     silence_after_stop_ms: Option<f64>,
     idle: Vec<Idle>,
@@ -147,6 +148,7 @@ fn measure_near(sites: &mut Sites, options: &Options, column: &mut Column) -> Ou
     let idle_ms = column.idle_percent().unwrap_or_default() / 100.0 * millis(votes.within);
     column.vote_processor_ms = Some(millis(votes.processor()) / votes.count as f64);
     column.vote_processor_without_idle_ms = Some((millis(votes.processor()) - idle_ms) / votes.count as f64);
+    column.vote_wake_ups = Some(votes.wake_ups_per_vote());
     column.vote_ms = Some(millis(times(votes).at(50)));
     let mut silence = |signal| -> Outcome<Option<f64>> {
         let mut times = Times::default();
@@ -197,6 +199,7 @@ fn table(columns: &[Column]) -> String {
         row("  the same, traffic for one vote", "kB", |column| column.many_chains_vote_kb),
         row("processor time for one vote", "ms", |column| column.vote_processor_ms),
         row("  without the idle share", "ms", |column| column.vote_processor_without_idle_ms),
+        row("wake-ups for one vote", "", |column| column.vote_wake_ups),
         row("no signature after kill -9", "ms", |column| column.silence_after_kill_ms),
         row("no signature after kill -STOP", "ms", |column| column.silence_after_stop_ms),
         row("idle, all processes, share of one core", "%", Column::idle_percent),

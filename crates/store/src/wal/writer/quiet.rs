@@ -1,7 +1,7 @@
 //! The idle writer states in the log how far the log is durable.
 //!
 //! Recovery cuts unreadable records, unless a later record states that they were durable. Under load, the next record
-//! does. After a short idle time, the writer adds a marker, without a sync. After a longer idle time, it adds a synced
+//! does. If none is waiting, the writer adds a marker, without a sync. After an idle time, it adds a synced
 //! marker in a separate page. From then on, even the loss of the last page of records is detected.
 
 use std::time::Duration;
@@ -13,9 +13,7 @@ use crate::fatal::FatalError;
 use crate::wal::Submission;
 use crate::wal::format::{Kind, record_bytes};
 
-/// Idle time before the first marker.
-const ANNOUNCE_AFTER: Duration = Duration::from_millis(5);
-/// Further idle time before the durable marker. This marker costs two syncs and one page of the segment.
+/// Idle time before the durable marker. This marker costs two syncs and one page of the segment.
 const SETTLE_AFTER: Duration = Duration::from_secs(1);
 /// Devices lose data in units of this size.
 const PAGE_BYTES: usize = 4096;
@@ -26,14 +24,15 @@ impl Writer {
         &mut self,
         mailbox: &mut Mailbox<Submission>,
     ) -> Result<Option<Submission>, FatalError> {
-        if self.settled {
-            return Ok(mailbox.next().await);
+        if let Some(next) = mailbox.at_hand() {
+            return Ok(Some(next));
         }
-        for quiet in [ANNOUNCE_AFTER, SETTLE_AFTER] {
-            match mailbox.next_within(quiet).await {
+
+        if !self.settled {
+            self.announce()?;
+            match mailbox.next_within(SETTLE_AFTER).await {
                 Ok(next) => return Ok(Some(next)),
                 Err(Silence::Gone) => return Ok(None),
-                Err(Silence::Quiet) if quiet == ANNOUNCE_AFTER => self.announce()?,
                 Err(Silence::Quiet) => self.settle()?,
             }
         }

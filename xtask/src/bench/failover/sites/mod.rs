@@ -70,6 +70,11 @@ impl Votes {
     pub(super) fn processor(&self) -> Duration {
         self.used.iter().map(|usage| usage.processor).sum()
     }
+
+    /// Of all processes, with those that they also have while idle.
+    pub(super) fn wake_ups_per_vote(&self) -> f64 {
+        self.used.iter().map(|usage| usage.wake_ups).sum::<u64>() as f64 / self.count as f64
+    }
 }
 
 /// Dropping it ends the validators, the processes and the network, in this order.
