@@ -399,6 +399,8 @@ impl KeyHistory {
         if let Some((by, refusals)) = refusals(facts).find(|(_, it)| it.lost > 0 || it.count >= REFUSALS_MIN)
         {
             text += &format!("; {by} refused a request: {}", refusals.text);
+        } else if let Some(holder) = facts.holder {
+            text += &format!("; {} has the lease", holder.name);
         }
         let is_outside = facts.chain.is_some_and(|chain| chain.standing == Some(Standing::NotInSet));
         let severity = if is_outside { Severity::Warning } else { Severity::Critical };

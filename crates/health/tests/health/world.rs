@@ -68,7 +68,9 @@ impl Fault {
     pub(crate) fn expected(self, key: KeyType) -> Option<(Kind, &'static str)> {
         use KeyType::{Cometbft, Ethereum, Split, Tezos};
         Some(match (self, key) {
-            (Self::ChainHalts, Cometbft | Split) => (Kind::Silent, "halted chain, or no peers"),
+            (Self::ChainHalts, Cometbft | Split) => {
+                (Kind::Silent, "halted chain, or no peers; alpha has the lease")
+            }
             (Self::ChainHalts, _) => (Kind::Silent, "no signatures"),
             (Self::LeftValidatorSet, Cometbft | Split) => (Kind::NotVoting, "the chain goes on"),
             (Self::SignerRefuses, _) => (Kind::Refused, "signer alpha refuses its requests: S7"),
