@@ -5,7 +5,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -30,6 +30,8 @@ struct Shared {
     state: Mutex<State>,
     changed: Condvar,
     bytes: AtomicU64,
+    /// The largest write that passes.
+    write_bytes_max: AtomicUsize,
 }
 
 impl Shared {
@@ -76,6 +78,7 @@ impl Link {
             state: Mutex::new(State::Open),
             changed: Condvar::new(),
             bytes: AtomicU64::new(0),
+            write_bytes_max: AtomicUsize::new(usize::MAX),
         });
         let for_acceptor = Arc::clone(&shared);
         let acceptor = std::thread::spawn(move || accept_all(&listener, &targets, &for_acceptor));
@@ -100,6 +103,11 @@ impl Link {
     /// Closes all connections, and each new one, like a host whose process has ended.
     pub fn refuse(&self) {
         self.shared.set(State::Refusing);
+    }
+
+    /// A larger write never arrives, and blocks all later ones in its direction, as on a path with a wrong MTU.
+    pub fn limit_writes(&self, bytes: usize) {
+        self.shared.write_bytes_max.store(bytes, Ordering::Relaxed);
     }
 
     /// Connects the link again. Kept bytes are delivered.
@@ -152,6 +160,7 @@ fn connect_and_pump(near: TcpStream, targets: &[SocketAddr], shared: &Arc<Shared
 /// disconnected.
 fn pump(mut from: TcpStream, mut to: TcpStream, shared: &Shared) {
     let mut buffer = [0_u8; BUFFER_BYTES];
+    let mut is_blocked = false;
     let patient = from.set_read_timeout(Some(READ_PATIENCE));
     while patient.is_ok() && !matches!(*shared.lock(), State::Refusing | State::Closed) {
         let count = match from.read(&mut buffer) {
@@ -160,6 +169,10 @@ fn pump(mut from: TcpStream, mut to: TcpStream, shared: &Shared) {
             Err(error) if is_timeout(&error) => continue,
             Err(_) => break,
         };
+        is_blocked |= count > shared.write_bytes_max.load(Ordering::Relaxed);
+        if is_blocked {
+            continue;
+        }
         shared.bytes.fetch_add(count as u64, Ordering::Relaxed);
         if !shared.wait_until_open() || to.write_all(&buffer[..count]).is_err() {
             break;

@@ -32,6 +32,10 @@ pub enum Part {
     ValidatorNode,
     /// No part of a signer explains the wait.
     Approvals,
+    /// Between guard nodes, packets of full size never arrive. `None`: on several links of this node.
+    LargePackets {
+        only_to: Option<u64>,
+    },
 }
 
 /// A part that is slow, with the figure.
@@ -77,6 +81,10 @@ impl fmt::Display for SlowPart {
             Part::KeyStore => write!(f, "a signature on {name} takes"),
             Part::ValidatorNode => write!(f, "the validator node of {name} is late by"),
             Part::Approvals => write!(f, "the approvals of a block take"),
+            Part::LargePackets { only_to } => {
+                let peers = only_to.map_or("the other nodes".to_owned(), |id| Subject::Node(id).to_string());
+                return write!(f, "large packets from {name} to {peers} are lost: check the MTU");
+            }
         }?;
 
         write!(f, " {}", rounded(self.takes))?;

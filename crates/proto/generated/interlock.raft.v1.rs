@@ -334,6 +334,9 @@ pub struct TransferLeaderResponse {
 pub struct KnownRulesRequest {
     #[prost(message, optional, tag = "1")]
     pub sender: ::core::option::Option<Sender>,
+    /// Ignored. It shows whether packets of full size arrive.
+    #[prost(bytes = "vec", tag = "2")]
+    pub padding: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KnownRulesResponse {
@@ -363,6 +366,9 @@ pub struct TrialResponse {
     /// It gave up the leadership lately, because it was slow.
     #[prost(bool, tag = "5")]
     pub was_slow: bool,
+    /// The other voters to which its packets of full size are lost.
+    #[prost(uint64, repeated, tag = "6")]
+    pub loses_large_packets_to: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionRequest {

@@ -84,6 +84,8 @@ pub(crate) struct Findings {
     /// Asks for a trial of the guard nodes, because votes or commits are late.
     pub(crate) cluster_may_be_slow: tokio::sync::Notify,
     pub(crate) slow_parts: Mutex<SlowParts>,
+    /// The other voters to which this node's packets of full size are lost.
+    pub(crate) loses_large_packets_to: Mutex<Vec<u64>>,
     pub(crate) memories: Memories,
     pub(crate) drains: Arc<drain::Drains>,
     /// No other node took the leadership after sessions were lost, so failovers need not wait.

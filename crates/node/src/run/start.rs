@@ -346,6 +346,10 @@ fn start_raft_tasks(
     let keys =
         KeyTrials { witnesses: Arc::clone(&shared.health.witnesses), executor: Arc::clone(&shared.executor) };
     tasks.spawn(until(stopping.clone(), trials::run(shared.node_trials(network.clone()), keys)));
+    tasks.spawn(until(
+        stopping.clone(),
+        trials::check_links(Arc::clone(&shared.executor), shared.asker.clone()),
+    ));
     tasks.spawn(until(stopping.clone(), fleet::keep_checking_in(Arc::clone(shared), network.clone())));
     tasks.spawn(until(stopping.clone(), fleet::keep_log(Arc::clone(shared))));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));

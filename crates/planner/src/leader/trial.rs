@@ -1,5 +1,6 @@
 //! Judges one trial of the guard nodes.
 
+use interlock_health::times::TRIAL_PART_MAX;
 use interlock_health::{Part, SlowPart, Subject, allowed_wait};
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub struct NodeTime {
     /// Without the keys of agents.
     pub heard_keys: u64,
     pub was_slow: bool,
+    /// These voters could not catch up with it.
+    pub loses_large_packets_to: Vec<u64>,
 }
 
 impl NodeTime {
@@ -33,22 +36,35 @@ impl NodeTime {
     fn cost(&self) -> Duration {
         self.round_trip.max(self.sync / 2)
     }
+
+    fn bad_links(&self) -> usize {
+        self.loses_large_packets_to.len()
+    }
 }
 
 impl NodeTrial {
-    /// The voter that should lead instead, if the leader is slow.
+    /// The voter that should lead instead, if the leader is slow or loses large packets.
     pub fn successor(&self) -> Option<u64> {
-        if !self.is_slow(&self.leader) {
-            return None;
-        }
-
         let better = self.others.iter().filter(|node| self.is_better(node));
-        Some(better.min_by_key(|node| (node.was_slow, node.cost()))?.id)
+        Some(better.min_by_key(|node| (node.bad_links(), node.was_slow, node.cost()))?.id)
     }
 
+    /// A slow leader delays each vote, and a bad link only some. So a slow node never gets the role for its links.
     fn is_better(&self, node: &NodeTime) -> bool {
-        let is_faster = node.cost() * FASTER_FACTOR <= self.leader.cost();
-        node.heard_keys >= self.leader.heard_keys && !self.is_slow(node) && is_faster
+        if node.heard_keys < self.leader.heard_keys || self.is_slow(node) {
+            return false;
+        }
+        let is_faster = self.is_slow(&self.leader) && node.cost() * FASTER_FACTOR <= self.leader.cost();
+        is_faster || node.bad_links() < self.leader.bad_links()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &NodeTime> {
+        self.others.iter().chain([&self.leader])
+    }
+
+    /// Both ends of a link can notice it. If one node has more such links than the others, the fault is there.
+    fn has_worst_links(&self, node: &NodeTime) -> bool {
+        node.bad_links() > 0 && self.all().all(|other| other.bad_links() <= node.bad_links())
     }
 
     fn is_slow(&self, node: &NodeTime) -> bool {
@@ -59,17 +75,18 @@ impl NodeTrial {
 
     /// What health shows.
     pub fn slow_parts(&self) -> Vec<SlowPart> {
-        let all = self.others.iter().chain([&self.leader]);
-        all.filter(|node| self.is_slow(node)).map(|node| self.slowest_part(node)).collect()
+        let named = self.all().filter(|node| self.is_slow(node) || self.has_worst_links(node));
+        named.map(|node| self.slowest_part(node)).collect()
     }
 
     pub(super) fn slowest_part(&self, node: &NodeTime) -> SlowPart {
-        let (part, takes) = if node.round_trip == node.cost() {
-            (Part::RoundTrip, node.round_trip)
-        } else {
-            (Part::Disk, node.sync)
+        let (part, takes) = match node.loses_large_packets_to[..] {
+            [] if node.round_trip == node.cost() => (Part::RoundTrip, node.round_trip),
+            [] => (Part::Disk, node.sync),
+            [only] => (Part::LargePackets { only_to: Some(only) }, TRIAL_PART_MAX),
+            _ => (Part::LargePackets { only_to: None }, TRIAL_PART_MAX),
         };
-        let loses_blocks = node.cost() >= self.lease;
+        let loses_blocks = node.cost() >= self.lease || node.bad_links() > 0;
         SlowPart {
             subject: Subject::Node(node.id),
             part,

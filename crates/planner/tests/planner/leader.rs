@@ -100,6 +100,7 @@ impl Cluster {
             sync: ms(1),
             heard_keys: self.heard(id).of_signers,
             was_slow: false,
+            loses_large_packets_to: Vec::new(),
         };
         let others = self.others().map(time).collect();
         let trial =

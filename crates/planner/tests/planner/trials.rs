@@ -166,8 +166,52 @@ fn nodes(leader: (u64, u64, u64), other: (u64, u64, u64)) -> NodeTrial {
         sync: ms(sync_ms),
         heard_keys,
         was_slow: false,
+        loses_large_packets_to: Vec::new(),
     };
     NodeTrial { leader: node(1, leader), others: vec![node(2, other)], lease: ms(240), has_late_keys: false }
+}
+
+/// A trial of three nodes. Each pair is a sender and a receiver.
+fn with_bad_links(leader: u64, links: &[(u64, u64)], slow: Option<u64>) -> NodeTrial {
+    let node = |id| NodeTime {
+        id,
+        round_trip: ms(if slow == Some(id) { 400 } else { 40 }),
+        loses_large_packets_to: links.iter().filter(|link| link.0 == id).map(|link| link.1).collect(),
+        ..nodes((0, 1, 1), (0, 1, 1)).leader
+    };
+    let others = (1..=3).filter(|id| *id != leader).map(node).collect();
+    NodeTrial { leader: node(leader), others, lease: ms(240), has_late_keys: false }
+}
+
+#[test]
+fn the_leadership_comes_to_rest_at_a_fast_node_with_the_fewest_links_that_drop_large_packets() {
+    let all = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
+    for (case, slow) in (0..1_u8 << all.len()).flat_map(|case| [(case, None), (case, Some(3))]) {
+        let links: Vec<_> = (0..).zip(all).filter(|(bit, _)| case >> bit & 1 == 1).map(|it| it.1).collect();
+        let count = |id| links.iter().filter(|link| link.0 == id).count();
+        let fewest = (1..=3).filter(|id| slow != Some(*id)).map(count).min();
+
+        for first in 1..=3 {
+            let last = with_bad_links(first, &links, slow).successor().unwrap_or(first);
+            assert_eq!(with_bad_links(last, &links, slow).successor(), None, "{links:?}");
+            assert!(Some(count(last)) == fewest && slow != Some(last), "{links:?}: {last}");
+            assert!(last == first || Some(count(first)) > fewest || slow == Some(first), "{links:?}");
+        }
+    }
+}
+
+#[test]
+fn health_names_the_node_whose_links_drop_large_packets_and_not_their_other_ends() {
+    let texts = |links: &[(u64, u64)]| -> Vec<String> {
+        with_bad_links(2, links, None).slow_parts().iter().map(ToString::to_string).collect()
+    };
+    assert!(texts(&[]).is_empty());
+    assert_eq!(texts(&[(1, 3)]), ["large packets from guard node 1 to guard node 3 are lost: check the MTU"]);
+    let of_one_uplink = [(1, 2), (1, 3), (2, 1), (3, 1)];
+    assert_eq!(
+        texts(&of_one_uplink),
+        ["large packets from guard node 1 to the other nodes are lost: check the MTU"]
+    );
 }
 
 #[test]

@@ -414,9 +414,9 @@ async fn receive(node: &LoneNode, sender: proto::Sender, call: Call) -> Option<S
             let question = proto::ChainQuestion { sender, ..Default::default() };
             error_text(client.compare_chain(request(question)).await)
         }
-        Call::KnownRules => {
-            error_text(client.known_rules(request(proto::KnownRulesRequest { sender })).await)
-        }
+        Call::KnownRules => error_text(
+            client.known_rules(request(proto::KnownRulesRequest { sender, padding: Vec::new() })).await,
+        ),
         Call::Trial => error_text(client.trial(request(proto::TrialRequest { sender })).await),
         Call::Region => error_text(client.region(request(proto::RegionRequest { sender })).await),
         Call::TransferLeader => {

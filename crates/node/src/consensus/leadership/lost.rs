@@ -1,6 +1,6 @@
-//! Replaces a leader whose process has ended, without waiting for an election timeout (ADR 0055).
+//! Replaces a leader that has ended or is cut off, without waiting for an election timeout (ADR 0055).
 //!
-//! A node has *lost* its leader if no stream of that leader is open, and a new connection to it fails. If a majority
+//! A node has *lost* its leader if it no longer hears that leader, and a new connection to it fails. If a majority
 //! has lost it, the voter with the newest log starts the election of a transfer. Invariant: the questions change no
 //! vote and no lease, so a leader stays unless a majority has just lost it. Raft alone decides who wins.
 
@@ -9,10 +9,16 @@ use crate::consensus::membership::is_majority;
 use crate::consensus::raft::{PeerAsker, PeerNetwork};
 use futures::future::{join, join_all};
 use interlock_store::{LogId, Membership, Raft, TypeConfig, Vote};
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
+
+/// A virtual machine that is paused for a moment accepts no connection either. With default settings, a shorter
+/// silence causes no ordinary election.
+const SILENCE_MIN: Duration = Duration::from_millis(400);
 
 /// Whom a node follows, and how far its log is.
 struct Following {
@@ -56,6 +62,39 @@ fn patience(raft: &Raft) -> Duration {
     Duration::from_millis(raft.config().election_timeout_max)
 }
 
+/// How long a leader with an open stream must be silent before it is lost.
+struct SilenceLimit {
+    until_probe: Duration,
+    /// The wait for a new connection. With the recommended settings, it is at least two round trips.
+    for_probe: Duration,
+}
+
+impl SilenceLimit {
+    fn of(raft: &Raft) -> Self {
+        let total = patience(raft).max(SILENCE_MIN);
+        Self { until_probe: total * 2 / 3, for_probe: total / 3 }
+    }
+}
+
+/// The time until the leader counts as silent, if it sends nothing more. Zero: it is silent, or there is none.
+pub(super) fn until_silent(raft: &Raft) -> Duration {
+    let contact = raft.metrics().borrow_watched().last_leader_contact;
+    contact.map_or(Duration::ZERO, |at| SilenceLimit::of(raft).until_probe.saturating_sub(at.elapsed()))
+}
+
+/// Returns after `first` at the earliest.
+async fn wait_for_silence(raft: &Raft, first: Duration) {
+    let mut pause = first;
+    while !pause.is_zero() {
+        sleep(pause).await;
+        pause = until_silent(raft);
+    }
+}
+
+fn hears(raft: &Raft, asker: &PeerAsker, leader: u64) -> bool {
+    asker.peers.streams.has_any(leader) && !until_silent(raft).is_zero()
+}
+
 /// Whether this node loses its leader soon. The end of a process does not reach all nodes at the same time.
 async fn loses_leader(raft: &Raft, asker: &PeerAsker, following: &Following) -> bool {
     let (leader, streams) = (following.leader(), &asker.peers.streams);
@@ -65,8 +104,16 @@ async fn loses_leader(raft: &Raft, asker: &PeerAsker, following: &Following) -> 
     }
 
     let is_lost = async {
-        streams.wait_for_none(leader).await;
-        asker.cannot_connect(leader, node).await && !streams.has_any(leader)
+        tokio::select! {
+            biased;
+            () = streams.wait_for_none(leader) => {}
+            () = wait_for_silence(raft, until_silent(raft)) => {}
+        }
+
+        // The kernel of a busy leader still accepts connections. So does a proxy in front of one that has ended.
+        let is_unreachable = !asker.machine_accepts(leader, node, SilenceLimit::of(raft).for_probe).await
+            || !streams.has_any(leader) && asker.cannot_connect(leader, node).await;
+        is_unreachable && !hears(raft, asker, leader)
     };
     timeout(patience(raft), is_lost).await.unwrap_or(false)
 }
@@ -99,15 +146,21 @@ async fn other_orphans(raft: &Raft, network: &PeerNetwork, following: &Following
 }
 
 impl Leadership {
-    /// Runs until openraft has stopped. It sleeps while no stream opens or ends.
+    /// Runs until openraft has stopped. On a leader, it sleeps while no stream opens.
     pub(crate) async fn replace_lost_leaders(self, asker: PeerAsker, network: PeerNetwork) -> String {
         let mut changes = network.peers.streams.changes();
-        while changes.changed().await.is_ok() {
+        loop {
+            let has_streams = !changes.borrow().is_empty();
+            tokio::select! {
+                biased;
+                // `network` has the sender, so this does not fail.
+                _ = changes.changed() => {}
+                () = wait_for_silence(&self.raft, SilenceLimit::of(&self.raft).until_probe), if has_streams => {}
+            }
             if let Err(error) = self.replace_if_lost(&asker, &network).await {
                 return format!("consensus stopped: {error}");
             }
         }
-        "the streams of the peers are no longer counted".to_owned()
     }
 
     pub(super) async fn replace_if_lost(
@@ -117,7 +170,7 @@ impl Leadership {
     ) -> Result<(), Fatal<TypeConfig>> {
         let (raft, node_id) = (&self.raft, network.peers.local.node_id);
         let following = Following::read(raft).await?;
-        let hears_leader = || network.peers.streams.has_any(following.leader());
+        let hears_leader = || hears(raft, asker, following.leader());
         let is_voter = following.members.voter_ids().any(|voter| voter == node_id);
         if !is_voter || !following.vote.committed || following.leader() == node_id || hears_leader() {
             return Ok(());

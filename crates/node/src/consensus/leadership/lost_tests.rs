@@ -1,6 +1,6 @@
-//! The timers of elections are off here. So only the loss of a leader can begin a new term.
+//! The timers of elections are off here. So only the loss of a leader or a transfer can begin a new term.
 
-use super::lost::{Orphan, successor};
+use super::lost::{Orphan, successor, until_silent};
 use crate::RunningNode;
 use crate::config::{NodeConfig, PeerOverride};
 use crate::consensus::raft::PeerAsker;
@@ -10,6 +10,7 @@ use interlock_testkit::NodeFiles;
 use interlock_testkit::link::Link;
 use openraft::async_runtime::WatchReceiver as _;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 /// Nodes with one link for each direction between two of them.
 struct Linked {
@@ -145,6 +146,50 @@ async fn a_leader_stays_while_one_of_two_followers_hears_or_reaches_it() {
         cluster.terms().await.contains(&(cluster.term + 1)).then_some(())
     };
     eventually("an election", is_replaced).await;
+    cluster.stop().await;
+}
+
+/// A link that is cut still accepts connections, like the kernel of a process that hangs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_silent_leader_stays_while_its_machine_accepts_a_connection_of_one_follower() {
+    let mut cluster = Linked::start(3).await;
+    let (leader, followers) = (cluster.leader, cluster.followers());
+    for follower in &followers {
+        cluster.links[&(leader, *follower)].cut();
+        cluster.links[&(*follower, leader)].cut();
+    }
+    let is_silent = |id| until_silent(&cluster.nodes[id].raft).is_zero();
+    eventually("silence", async || followers.iter().all(is_silent).then_some(())).await;
+
+    for follower in followers {
+        cluster.let_followers_decide().await;
+        assert_eq!(cluster.terms().await, BTreeSet::from([cluster.term]), "before link {follower} ends");
+        cluster.links.remove(&(follower, leader));
+    }
+
+    let is_replaced = async || cluster.terms().await.contains(&(cluster.term + 1)).then_some(());
+    eventually("an election", is_replaced).await;
+    cluster.links.values().for_each(Link::heal);
+    cluster.stop().await;
+}
+
+/// Bug: such a leader kept its role, although a follower that had been away could not catch up.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_links_drop_large_packets_gives_way_and_is_named() {
+    let cluster = Linked::start(3).await;
+    let old = cluster.leader;
+    let own_links = cluster.links.iter().filter(|((from, to), _)| [*from, *to].contains(&old));
+    own_links.for_each(|(_, link)| link.limit_writes(4_000));
+
+    let replaced = async || agreed(&cluster.nodes).filter(|(leader, _)| *leader != old);
+    let (leader, _) = eventually("another leader", replaced).await;
+
+    let expected = format!("large packets from guard node {old} to the other nodes are lost: check the MTU");
+    let is_named = async || {
+        let problems = cluster.nodes[&leader].health.findings.slow_parts.lock().problems(Instant::now());
+        problems.iter().any(|problem| problem.text == expected).then_some(())
+    };
+    eventually("the links in the health", is_named).await;
     cluster.stop().await;
 }
 

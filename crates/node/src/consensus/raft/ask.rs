@@ -5,10 +5,11 @@ use crate::consensus::raft::peers::Peers;
 use crate::consensus::raft::{CONNECT_TIMEOUT, with_timeout};
 use futures::future::join_all;
 use interlock_core::book::RULES_NEWEST;
+use interlock_host::Stream;
 use interlock_proto::raft as proto;
 use interlock_proto::raft::raft_client::RaftClient;
 use interlock_store::GuardNode;
-use interlock_tls::TlsMaterial;
+use interlock_tls::{TlsMaterial, host_and_port};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -16,6 +17,8 @@ use tonic::{Response, Status};
 
 /// Longest wait for the answer of one voter.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1000);
+/// TCP can repeat a lost packet three times within this time.
+const PADDED_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(crate) struct PeerAsker {
@@ -82,10 +85,33 @@ impl PeerAsker {
 
     pub(crate) async fn rules_of(&self, node_id: u64, node: &GuardNode) -> Result<u32, Status> {
         let mut client = self.client(node_id, &node.peer_address, CONNECT_TIMEOUT)?;
-        let question = proto::KnownRulesRequest { sender: Some(self.peers.sender(node_id)) };
+        let question =
+            proto::KnownRulesRequest { sender: Some(self.peers.sender(node_id)), padding: Vec::new() };
         let answer = self.answer(client.known_rules(with_timeout(question, ANSWER_TIMEOUT))).await?;
         self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer.newest)
+    }
+
+    /// Whether a question gets an answer, but the same question with this padding then gets none. `None`: the first
+    /// one failed too.
+    pub(crate) async fn loses_padded(&self, node_id: u64, node: &GuardNode, bytes: usize) -> Option<bool> {
+        let mut client = self.client(node_id, &node.peer_address, PADDED_TIMEOUT).ok()?;
+        let mut is_answered = async |padding| {
+            let question = proto::KnownRulesRequest { sender: Some(self.peers.sender(node_id)), padding };
+            matches!(tokio::time::timeout(PADDED_TIMEOUT, client.known_rules(question)).await, Ok(Ok(_)))
+        };
+
+        if !is_answered(Vec::new()).await {
+            return None;
+        }
+        Some(!is_answered(vec![0; bytes]).await)
+    }
+
+    /// Whether the machine of the node accepts a TCP connection in time. That needs no work of its process.
+    pub(crate) async fn machine_accepts(&self, node_id: u64, node: &GuardNode, limit: Duration) -> bool {
+        let address = self.peers.addresses.resolve(node_id, &node.peer_address);
+        let Some((host, port)) = host_and_port(address) else { return false };
+        matches!(tokio::time::timeout(limit, Stream::connect(host, port, limit)).await, Ok(Ok(_)))
     }
 
     /// Whether a new connection to the node fails. A node that is only slow, or that refuses the question, still runs.

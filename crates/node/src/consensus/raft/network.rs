@@ -182,7 +182,7 @@ impl Peer {
 
     /// One round trip on the open channel, with a question that costs the peer nothing. The caller limits the wait.
     pub(crate) fn ping(&self) -> impl Future<Output = Result<(), Status>> + use<> {
-        let question = proto::KnownRulesRequest { sender: Some(self.sender()) };
+        let question = proto::KnownRulesRequest { sender: Some(self.sender()), padding: Vec::new() };
         let (client, peers, target) = (self.client(Lane::Talk), Arc::clone(&self.peers), self.target);
         async move {
             let known = peers.answer(client?.known_rules(question).await)?;
@@ -218,7 +218,7 @@ impl Peer {
         if self.peers.newest_rules(self.target, wire::presence_from_wire(presence)?.run).is_some() {
             return Ok(());
         }
-        let question = proto::KnownRulesRequest { sender: Some(self.sender()) };
+        let question = proto::KnownRulesRequest { sender: Some(self.sender()), padding: Vec::new() };
         match self.lane(Lane::Talk)?.known_rules(with_timeout(question, CONNECT_TIMEOUT)).await {
             Ok(known) => self.peers.accept_release(self.target, known.get_ref()),
             // A peer answers only after its admission, which may need this node. So it is asked again later.

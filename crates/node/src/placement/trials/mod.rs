@@ -3,9 +3,11 @@
 //! If votes or commits are late, each process measures its own parts, all at the same time.
 
 mod keys;
+mod large_packets;
 mod nodes;
 
 pub(crate) use keys::KeyTrials;
+pub(crate) use large_packets::check_links;
 pub(crate) use nodes::NodeTrials;
 
 use interlock_planner::SlowParts;

@@ -108,6 +108,7 @@ impl NodeTrials {
             sync_ms: short_millis(sync),
             heard_keys: self.surveyor.heard_keys().await.of_signers,
             was_slow: cluster.leadership.was_slow(cluster.local.node_id),
+            loses_large_packets_to: self.executor.findings.loses_large_packets_to.lock().clone(),
             presence: Some(self.network.peers.presence()),
         }
     }
@@ -133,5 +134,6 @@ fn node_time(id: u64, answer: &TrialResponse) -> NodeTime {
         sync: ms(answer.sync_ms),
         heard_keys: answer.heard_keys,
         was_slow: answer.was_slow,
+        loses_large_packets_to: answer.loses_large_packets_to.clone(),
     }
 }
