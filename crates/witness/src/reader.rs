@@ -6,11 +6,12 @@
 use crate::Subject;
 use crate::rpc::{CometNode, NewestBlock};
 use crate::wire::CommitAnswer;
+use futures::future::join_all;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use time::OffsetDateTime;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A validator has stopped if this many new blocks lack its vote.
 pub const QUIET_BLOCKS: u64 = 2;
@@ -18,6 +19,9 @@ pub const QUIET_BLOCKS: u64 = 2;
 const IN_FLIGHT_BLOCKS: u64 = 1;
 /// A search for a vote reads this many blocks at each end.
 const SEARCHED_BLOCKS: u64 = 16;
+/// After the first answer about the newest block, this many further questions may reach a node that is ahead.
+const FURTHER_QUESTIONS: usize = 5;
+const FURTHER_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy)]
 struct Patience {
@@ -78,9 +82,24 @@ impl ChainReader {
         Self { patience: Patience { for_errors: wait, for_blocks: wait, ..self.patience }, ..self }
     }
 
-    /// The newest block of a node that has caught up. It can be old.
+    /// The highest block in several answers of nodes that have caught up. It can still be old.
     pub async fn newest_block(&self) -> Result<NewestBlock, String> {
-        self.repeat(|| self.node.newest_block()).await
+        let first = self.repeat(|| self.node.newest_block()).await?;
+        let ask = |_| timeout(FURTHER_TIMEOUT, self.node.newest_block());
+        let further = join_all((0..FURTHER_QUESTIONS).map(ask)).await.into_iter().flatten().flatten();
+        Ok(further.fold(first, |best, other| std::cmp::max_by_key(best, other, |block| block.head.height)))
+    }
+
+    /// Like [`Self::newest_block`], if a file shows that the chain has reached `height`. A lower answer is then
+    /// treated like an error, but is returned when the time is over.
+    pub async fn newest_block_from(&self, height: u64) -> Result<NewestBlock, String> {
+        let deadline = Instant::now() + self.patience.for_errors;
+        let mut newest = self.newest_block().await?;
+        while newest.head.height < height && Instant::now() < deadline {
+            sleep(self.patience.pause).await;
+            newest = self.repeat(|| self.node.newest_block()).await?;
+        }
+        Ok(newest)
     }
 
     /// A new block. So the chain was not above its height when this reader was created.

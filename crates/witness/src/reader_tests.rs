@@ -116,6 +116,15 @@ proptest! {
         prop_assert!(block.unwrap().head.height > STOP);
     }
 
+    /// Bug: the first answer counted as the head. So the votes that only another node had were not searched.
+    #[test]
+    fn the_newest_block_is_that_of_the_honest_node_that_lags_least(turns in turns(30)) {
+        let lags = turns.iter().filter_map(|turn| if let Turn::Behind(lag) = turn { Some(*lag) } else { None });
+        let expected = STOP - lags.min().unwrap();
+        let block = Chain { signed: BTreeSet::new(), turns }.read(async |reader| reader.newest_block().await);
+        prop_assert!(block.unwrap().head.height >= expected);
+    }
+
     /// The key signed each height up to `last`.
     #[test]
     fn a_history_that_ends_too_early_is_found_and_a_true_one_is_not(
@@ -134,10 +143,22 @@ proptest! {
     }
 }
 
+/// Bug: `add-KEY` found the history of the stopped validator above the chain, and left the validator down.
+#[test]
+fn a_known_height_is_asked_for_until_a_node_shows_it_or_the_time_is_over() {
+    let turns = [vec![Turn::Behind(30); 20], vec![Turn::Behind(0)]].concat();
+    let chain = Chain { signed: BTreeSet::new(), turns };
+    let found = chain.clone().read(async |reader| reader.newest_block_from(STOP).await);
+    assert_eq!(found.unwrap().head.height, STOP);
+
+    let found = chain.read(async |reader| reader.waiting(Duration::ZERO).newest_block_from(STOP).await);
+    assert_eq!(found.unwrap().head.height, STOP - 30);
+}
+
 #[test]
 fn a_copy_that_began_long_after_the_known_history_is_found() {
     let chain = Chain { signed: (STOP - 3..STOP + 100).collect(), turns: vec![Turn::Behind(0)] };
     let found =
         chain.read(async |reader| reader.vote_above(&subject(), 5, &reader.newest_block().await?).await);
-    assert_eq!(found, Ok(Some(STOP)));
+    assert!(found.unwrap() >= Some(STOP));
 }

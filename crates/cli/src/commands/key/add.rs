@@ -223,7 +223,10 @@ async fn compare_with_chain(args: &NewKey, subject: &Subject, url: &str) -> Resu
     };
     let unknown = |problem| CliError::ChainHead { url: url.to_owned(), problem };
     let node = ChainReader::new(url).map_err(unknown)?;
-    let newest = node.newest_block().await.map_err(unknown)?;
+    let reach = reach(claim);
+    // A signer has signed that height, so the chain has the one before it. A typed height can be ahead.
+    let known_height = if subject.read { reach.saturating_sub(1) } else { 0 };
+    let newest = node.newest_block_from(known_height).await.map_err(unknown)?;
     let (head, outdated) = (&newest.head, newest.outdated());
     if head.chain_id != subject.chain_id {
         return Err(wrong(format!(
@@ -231,7 +234,6 @@ async fn compare_with_chain(args: &NewKey, subject: &Subject, url: &str) -> Resu
             head.chain_id, subject.chain_id
         )));
     }
-    let reach = reach(claim);
     let key = check_stopped::subject(&args.name, &subject.chain_id, &subject.public_key)?;
     if let Some(height) = node.vote_above(&key, reach, &newest).await.map_err(unknown)? {
         let message = format!(

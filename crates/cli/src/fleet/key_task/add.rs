@@ -199,7 +199,8 @@ impl<'a> Move<'a> {
         let Some(address) = comet_address(self.public_key.as_bytes()) else {
             return no_proof("no CometBFT validator has such a key");
         };
-        match node.voting_power(Some(status.head.height), address).await.map_err(TaskError::WrongRpc)? {
+        // Without a height, because the next request can reach a node that lacks that one.
+        match node.voting_power(None, address).await.map_err(TaskError::WrongRpc)? {
             (0, _) => no_proof("the validator is not in the set"),
             (own, all) if own.saturating_mul(3) >= all => {
                 no_proof(&format!("the key has {own} of {all} voting power, so the chain halts without it"))
