@@ -157,7 +157,12 @@ impl Raft for PeerService {
 
     /// Works even while this node is not admitted itself, because it still remembers the data of its peers.
     async fn introduce(&self, request: Request<proto::IntroduceRequest>) -> Reply<proto::IntroduceResponse> {
-        self.shared.peers.check_sender(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let caller = calling_node(&request)?;
+        self.shared.peers.check_sender(caller, request.get_ref().sender.as_ref())?;
+        if let Some((_, node)) = self.shared.other_voters().iter().find(|(id, _)| *id == caller) {
+            self.trials.network.dial(caller, node).open_lanes();
+        }
+
         let results = self.shared.asker.probe(&request.get_ref().probes).await;
         Ok(Response::new(proto::IntroduceResponse { presence: Some(self.shared.peers.presence()), results }))
     }

@@ -164,6 +164,7 @@ pub(crate) async fn ask_peers(
 
 /// Asks one peer until it accepts. If it refuses, this node stops.
 async fn introduce(id: u64, mut peer: Peer) -> u64 {
+    peer.open_lanes();
     loop {
         match peer.introduce().await {
             Ok(()) => return id,

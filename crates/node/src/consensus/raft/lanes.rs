@@ -2,8 +2,8 @@
 //! creates new clients for each election and each leader, which is exactly when no key can sign.
 //!
 //! Each peer has one channel for each kind of message, so a snapshot or a large append never delays a vote or a
-//! heartbeat. An election needs two of these channels. The comparison of states uses each of them every two seconds,
-//! which keeps them open under every leader.
+//! heartbeat. An election needs two of these channels. Both ends open them when a node starts. The comparison of
+//! states uses each of them every two seconds, which keeps them open under every leader.
 
 use crate::consensus::raft::network::lazy_client;
 use interlock_host::Mutex;

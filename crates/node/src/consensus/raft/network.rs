@@ -190,6 +190,15 @@ impl Peer {
         }
     }
 
+    /// Connects the channels that an election needs, without waiting. Call this when either process is new.
+    pub(crate) fn open_lanes(&self) {
+        for mut client in [Lane::Talk, Lane::Log].into_iter().filter_map(|lane| self.lane(lane).ok()) {
+            let question = proto::KnownRulesRequest { sender: Some(self.sender()), padding: Vec::new() };
+            // A refusal opens the channel too.
+            tokio::spawn(async move { client.known_rules(with_timeout(question, CONNECT_TIMEOUT)).await });
+        }
+    }
+
     /// Asks how fast the peer could commit. The caller limits the wait.
     pub(crate) async fn trial(&self) -> Result<proto::TrialResponse, Status> {
         let question = proto::TrialRequest { sender: Some(self.sender()) };
