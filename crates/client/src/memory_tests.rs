@@ -3,10 +3,12 @@
 use super::*;
 use interlock_core::cometbft::{Content, Step, Timestamp};
 use interlock_core::{Digest, Epoch, Holder, Incarnation};
+use interlock_disk::SimDisk;
 use interlock_proto::HolderSignatures;
 use proptest::prelude::*;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
+const RESTORED: ClusterId = ClusterId([9; 16]);
 const KEY: KeyId = KeyId([2; 32]);
 
 fn process(name: &str) -> Holder {
@@ -52,7 +54,7 @@ proptest! {
         let (remembered, newest) = (memory.0[&KEY], seen.into_iter().max().unwrap());
         prop_assert_eq!(remembered.is_stopped, after(newest).stays_stopped);
         prop_assert_eq!(remembered.lost_by(CLUSTER, &after(present)).is_some(), present < newest);
-        prop_assert_eq!(remembered.lost_by(ClusterId([9; 16]), &after(present)), None, "a restored cluster");
+        prop_assert_eq!(remembered.lost_by(RESTORED, &after(present)), None);
     }
 }
 
@@ -62,4 +64,41 @@ fn a_holder_writes_for_a_freeze_and_not_for_its_votes() {
     let changes = [(1, 1), (2, 1), (2, 2)]
         .map(|(height, version)| memory.learn(KEY, CLUSTER, Duty::Signs, &view(height, version)));
     assert_eq!(changes, [true, false, true]);
+}
+
+#[test]
+fn a_new_holder_keeps_the_approval_that_it_saw_as_a_standby_but_only_in_that_cluster() {
+    for (cluster, expected) in [(CLUSTER, view(5, 1).approved), (RESTORED, None)] {
+        let mut memory = KeyMemory::default();
+        memory.learn(KEY, CLUSTER, Duty::StandsBy, &view(5, 1));
+        memory.learn(KEY, cluster, Duty::Signs, &view(6, 1));
+        assert_eq!(memory.0[&KEY].approved, expected);
+    }
+}
+
+#[test]
+fn only_a_stop_in_another_cluster_is_repeated_and_only_a_change_is_written() {
+    let mut memory = KeyMemory::default();
+    for (is_stopped, has_changed) in [(false, false), (true, true), (true, false), (false, true)] {
+        assert_eq!(memory.learn_stop(KEY, CLUSTER, is_stopped), has_changed);
+        assert_eq!(memory.was_stopped_before(KEY, RESTORED), is_stopped);
+        assert!(!memory.was_stopped_before(KEY, CLUSTER));
+    }
+
+    memory.learn(KEY, CLUSTER, Duty::Signs, &view(1, 1));
+    assert!(!memory.was_stopped_before(KEY, RESTORED));
+}
+
+#[test]
+fn the_next_process_reads_the_stops_of_100_000_keys() {
+    let mut memory = KeyMemory::default();
+    for number in 0..100_000_u32 {
+        let mut key = KEY;
+        key.0[..4].copy_from_slice(&number.to_be_bytes());
+        memory.learn_stop(key, CLUSTER, true);
+    }
+
+    let (disk, state_dir) = (SimDisk::new(), Path::new("/"));
+    memory.write(&disk, state_dir).unwrap();
+    assert!(KeyMemory::read_or_forget(&disk, state_dir) == memory);
 }
