@@ -26,6 +26,8 @@ pub struct Sources {
     pub watermarks: Vec<PathBuf>,
     /// State directories that count only for what they remember, each with the name of its signer or agent.
     pub memories: Vec<(SignerId, PathBuf)>,
+    /// The same from hosts whose certificate is revoked. Only their stops count, because an operator can undo those.
+    pub revoked_memories: Vec<(SignerId, PathBuf)>,
     /// The signers still run, as in a rehearsal. So their directories are from different moments.
     pub signers_run: bool,
     /// Signing histories from a file, and votes on the chains.
@@ -65,11 +67,14 @@ impl Sources {
         let mut found = Evidence::default();
         for path in &self.watermarks {
             if let Some(signer) = add_watermarks(&mut found, path)?.filter(|_| path.is_dir()) {
-                self.add_memory(&mut found, path, &signer)?;
+                add_memory(&mut found, path, &signer, !self.signers_run)?;
             }
         }
         for (owner, path) in &self.memories {
-            self.add_memory(&mut found, path, owner)?;
+            add_memory(&mut found, path, owner, !self.signers_run)?;
+        }
+        for (owner, path) in &self.revoked_memories {
+            add_memory(&mut found, path, owner, false)?;
         }
         found.sources.extend_from_slice(&self.histories.sources);
         found.from.extend_from_slice(&self.histories.from);
@@ -97,21 +102,26 @@ impl Sources {
         }
         Ok(found)
     }
+}
 
-    fn add_memory(&self, found: &mut Evidence, path: &Path, signer: &SignerId) -> Result<(), ProcedureError> {
-        let wrong = |problem| ProcedureError::Watermarks { path: path.to_owned(), problem };
-        let memory = KeyMemory::read(&RealDisk, path).map_err(|error| wrong(error.to_string()))?;
-        for (key, known) in memory.0 {
-            let from = || format!("the memory of {signer}");
-            if known.is_stopped {
-                found.push(FloorSource::Stopped { key, signer: signer.clone() }, from());
-            }
-            if let Some(approved) = known.approved.filter(|_| !self.signers_run) {
-                found.push(FloorSource::Reached { key, height: approved.height, by: Proof::Memory }, from());
-            }
+fn add_memory(
+    found: &mut Evidence,
+    path: &Path,
+    signer: &SignerId,
+    with_heights: bool,
+) -> Result<(), ProcedureError> {
+    let wrong = |problem| ProcedureError::Watermarks { path: path.to_owned(), problem };
+    let memory = KeyMemory::read(&RealDisk, path).map_err(|error| wrong(error.to_string()))?;
+    for (key, known) in memory.0 {
+        let from = || format!("the memory of {signer}");
+        if known.is_stopped {
+            found.push(FloorSource::Stopped { key, signer: signer.clone() }, from());
         }
-        Ok(())
+        if let Some(approved) = known.approved.filter(|_| with_heights) {
+            found.push(FloorSource::Reached { key, height: approved.height, by: Proof::Memory }, from());
+        }
     }
+    Ok(())
 }
 
 /// A node that lags would give a height below the newest signature.

@@ -21,6 +21,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Progress {
     Signs,
+    /// An identity lease has no approvals, so only its chain shows whether the validator votes.
+    HasLease,
     /// The step before has said what it needs.
     Quarantined,
     Frozen,
@@ -50,18 +52,19 @@ fn progress(key: &v1::Key, idle_signers: &BTreeSet<String>) -> Progress {
         return Progress::Blocked(trouble.text.clone());
     }
 
-    // An identity lease has no approvals.
-    let has_begun = if key.lease_ttl_ms.is_some() { holder_of(key).is_some() } else { !key.starting };
-    if has_begun { Progress::Signs } else { Progress::NotAsked }
+    match key.lease_ttl_ms {
+        Some(_) if holder_of(key).is_some() => Progress::HasLease,
+        None if !key.starting => Progress::Signs,
+        _ => Progress::NotAsked,
+    }
 }
 
 /// An Ethereum or Tezos key can be without a duty for many minutes. The validator of an agent can fail at its start.
 fn may_change_soon((progress, key): &(Progress, v1::Key)) -> bool {
     match progress {
-        Progress::Blocked(_) => true,
+        Progress::Blocked(_) | Progress::HasLease => true,
         Progress::NotAsked => key.protocol == Protocol::Cometbft.name() || key.lease_ttl_ms.is_some(),
-        Progress::Signs => key.lease_ttl_ms.is_some(),
-        Progress::Quarantined | Progress::Frozen => false,
+        Progress::Signs | Progress::Quarantined | Progress::Frozen => false,
     }
 }
 
@@ -94,7 +97,10 @@ pub(super) async fn run(client: &OperatorClient) -> Result<String, CliError> {
     for (progress, key) in keys {
         groups.entry(progress).or_default().push(key.name);
     }
-    if groups.keys().all(|progress| matches!(progress, Progress::Signs | Progress::Frozen)) {
+    if groups
+        .keys()
+        .all(|progress| matches!(progress, Progress::Signs | Progress::HasLease | Progress::Frozen))
+    {
         change_announcement(client, Change::End(v1::Nothing {})).await;
     }
 
@@ -103,6 +109,9 @@ pub(super) async fn run(client: &OperatorClient) -> Result<String, CliError> {
         let names = names(keys);
         match progress {
             Progress::Signs => output::note(&format!("{} key(s) sign again", keys.len())),
+            Progress::HasLease => output::note(&format!(
+                "NOT CONFIRMED: {names}: an agent has the lease. Check on the chain that the validator votes"
+            )),
             Progress::Quarantined => {}
             Progress::Frozen => {
                 output::note(&format!("NOT SIGNING: {names}: frozen; `interlock key show` says why"))

@@ -235,8 +235,13 @@ impl Fleet {
     pub(super) fn memories(&self) -> impl Iterator<Item = (SignerId, PathBuf)> {
         let agents = self.current().filter(|service| service.unit == Unit::Agent);
         let disabled = self.services.iter().filter(|service| service.left_behind == Some(Gap::Disabled));
-        let readable = agents.chain(disabled).filter(|service| service.watermarks.is_ok());
-        readable.filter_map(|service| Some((service.name().parse().ok()?, service.copy.clone())))
+        agents.chain(disabled).filter_map(memory_of)
+    }
+
+    /// The same for signers and agents on hosts that were replaced.
+    pub(super) fn revoked_memories(&self) -> impl Iterator<Item = (SignerId, PathBuf)> {
+        let replaced = self.services.iter().filter(|service| service.left_behind == Some(Gap::Replaced));
+        replaced.filter(|service| service.unit != Unit::Node).filter_map(memory_of)
     }
 
     /// Chain IDs, each with the URL of a node that a witness uses. Validator nodes do not count: they stand still
@@ -259,6 +264,12 @@ impl Fleet {
         }
         rpcs
     }
+}
+
+/// A memory counts also beside a damaged watermark.
+fn memory_of(service: &Service) -> Option<(SignerId, PathBuf)> {
+    KeyMemory::read(&RealDisk, &service.copy).ok()?;
+    Some((service.name().parse().ok()?, service.copy.clone()))
 }
 
 fn read_service(

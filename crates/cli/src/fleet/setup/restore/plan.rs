@@ -43,6 +43,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
     let mut sources = args.floors.read()?;
     sources.watermarks.extend(fleet.state_directories(!args.rehearse));
     sources.memories.extend(fleet.memories());
+    sources.revoked_memories.extend(fleet.revoked_memories());
     sources.signers_run = args.rehearse;
     saved.add_statements(&mut sources, &fleet.rpcs()).await?;
     let (survey, waiting) = saved.survey(&config, &sources).await?;

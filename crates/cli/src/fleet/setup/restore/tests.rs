@@ -123,6 +123,7 @@ fn a_host_with_a_revoked_certificate_or_a_disabled_unit_is_not_the_present_one()
         assert_eq!(fleet.gaps(["signer-beta".to_owned()], false).unwrap().remove("signer-beta"), gap);
         assert_eq!(fleet.state_directories(false).count(), usize::from(gap.is_none()));
         assert_eq!(fleet.memories().count(), usize::from(gap == Some(Gap::Disabled)));
+        assert_eq!(fleet.revoked_memories().count(), usize::from(gap == Some(Gap::Replaced)));
         assert_eq!(lift::lost_signers(&fleet, &key()), lost);
     }
 }
