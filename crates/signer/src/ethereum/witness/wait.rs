@@ -39,7 +39,7 @@ impl Witness {
         if self.config.wait_epochs == Some(0) || matches!(self.progress(key.id()), Some(Progress::Begun)) {
             return Ok(());
         }
-        self.read_and_decide(key.id(), self.looks.ask(key)).await
+        self.read_and_decide(key.id(), Some(key)).await
     }
 
     /// Refuses a message without an approval while its key waits. It could make the validator live, so that the wait
@@ -56,7 +56,7 @@ impl Witness {
                 decide(history).map_err(refusal)
             }
             _ if decide(History::default()).is_ok() => Ok(()),
-            _ => self.read_and_decide(key, async { Some(true) }).await,
+            _ => self.read_and_decide(key, None).await,
         }
     }
 
@@ -66,12 +66,8 @@ impl Witness {
         self.progress.lock().get(&key).filter(|(at, _)| *at == described_at).map(|(_, progress)| *progress)
     }
 
-    /// `look` runs only for a starting key. It returns whether the sightings are up to date, if it ends.
-    async fn read_and_decide(
-        &self,
-        key: KeyId,
-        look: impl Future<Output = Option<bool>>,
-    ) -> Result<(), Refused> {
+    /// With `look_for`, a starting key first gets a look at the beacon nodes.
+    async fn read_and_decide(&self, key: KeyId, look_for: Option<&Arc<Key>>) -> Result<(), Refused> {
         let described_at = self.keys.standing.described_at(key);
         let wire = self.read_key(key).await?;
         if !wire.starting || wire.skips_wait {
@@ -82,7 +78,10 @@ impl Witness {
         let network = &self.keys.shared_signer.network;
         let record = ethereum_record_from_wire(&wire).map_err(|it| Refused::Unavailable(it.to_string()))?;
         let history = History::of(&record, network, self.last_approval.old_cluster_epoch);
-        let has_answer = look.await.ok_or_else(|| refusal(Wait::FirstLook))?;
+        let has_answer = match look_for {
+            Some(key) => self.looks.ask(key, wire.version).await.ok_or_else(|| refusal(Wait::FirstLook))?,
+            None => true,
+        };
         let Err(wait) = start::decide(self.config.wait_epochs, history, &self.sight(key, has_answer)) else {
             self.progress.lock().remove(&key);
             return Ok(());

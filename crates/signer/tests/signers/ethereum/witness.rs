@@ -120,6 +120,23 @@ async fn a_slow_node_is_heard_and_only_a_skip_ends_the_wait_beside_its_copy() {
     wait_for_vote(&alpha, 0, future).await;
 }
 
+/// Bug: a look ended one second after it began, if any node had answered.
+#[tokio::test]
+async fn a_quick_node_does_not_hide_the_copy_that_a_slow_one_shows() {
+    let world = World::new().await;
+    world.remove(0);
+    world.add(0, attested(epoch_now() - 5));
+    let (quick, slow) = (node().await, node().await);
+    let alpha = watching(&world, "alpha", &[&quick, &slow], "").await;
+    wait_for_epochs(&slow, 1).await;
+
+    slow.view.lock().liveness_takes = std::time::Duration::from_secs(2);
+    let asked = quick.asked("syncing");
+    eventually("the next round", async || (quick.asked("syncing") > asked).then_some(())).await;
+    slow.view.lock().attesting.insert(0);
+    assert_eq!(status_of(&alpha, 0, &vote(epoch_now() + 100)).await, 412);
+}
+
 /// Requests during the outage leave local watermarks too, so the restored history alone would hide a copy.
 #[tokio::test]
 async fn a_restored_key_waits_only_if_it_was_live_after_the_loss_of_its_cluster() {
