@@ -54,8 +54,8 @@ pub use probe::{
 pub use problem::{Problem, Severity, Subject};
 pub use process::{BEHIND_ENTRIES_MAX, Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
 pub use report::{
-    COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, ShareAnswer,
-    Shares, SignerReport, Unreadable, one_line,
+    COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, SeenCopy,
+    ShareAnswer, Shares, SignerReport, Unreadable, one_line,
 };
 pub use rhythm::LOOK_EVERY;
 pub use signers::{Link, SignerFacts};

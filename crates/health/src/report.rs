@@ -71,6 +71,17 @@ pub struct KeyReport {
     pub has_old_shares: bool,
     /// Why it has no connection to a validator node.
     pub node_error: Option<String>,
+    /// Only while the key starts.
+    pub copy: Option<SeenCopy>,
+}
+
+/// A vote of a key that no signing history explains. The signer has verified it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeenCopy {
+    /// Of the newest such vote.
+    pub height: u64,
+    /// The signer would not begin the key now.
+    pub may_still_sign: bool,
 }
 
 impl SignerReport {

@@ -16,6 +16,8 @@ mod sessions;
 #[cfg(test)]
 mod test_nodes;
 #[cfg(test)]
+mod test_records;
+#[cfg(test)]
 mod test_services;
 mod web;
 

@@ -969,6 +969,12 @@ pub struct KeyDetails {
     /// Why it has no connection to a validator node.
     #[prost(string, optional, tag = "10")]
     pub node_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// While the key starts: the newest height with a vote of it that no signing history explains. Zero: none.
+    #[prost(uint64, tag = "11")]
+    pub copy_height: u64,
+    /// The signer would not begin the key now, because that copy may still sign.
+    #[prost(bool, tag = "12")]
+    pub waits_for_copy: bool,
 }
 /// The requests that were refused since the signer last signed a new height.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

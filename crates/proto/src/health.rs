@@ -3,8 +3,8 @@
 use crate::{ConversionError, any_position_from_wire, any_position_to_wire, key_id, v1};
 use interlock_core::{KeyId, SignerId};
 use interlock_health::{
-    Fault, ForkReport, KeyReport, Problem, RefusalCause, Refusals, ShareAnswer, Shares, SignerReport,
-    Unreadable, one_line,
+    Fault, ForkReport, KeyReport, Problem, RefusalCause, Refusals, SeenCopy, ShareAnswer, Shares,
+    SignerReport, Unreadable, one_line,
 };
 use std::time::Duration;
 
@@ -55,6 +55,8 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         too_long: report.too_long.clone(),
         old_shares: report.has_old_shares,
         node_error: report.node_error.clone(),
+        copy_height: report.copy.map_or(0, |copy| copy.height),
+        waits_for_copy: report.copy.is_some_and(|copy| copy.may_still_sign),
     };
     v1::SignerReport {
         disk_failed: report.disk_failed,
@@ -122,6 +124,8 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
         too_long: wire.too_long.as_deref().map(one_line),
         has_old_shares: wire.old_shares,
         node_error: wire.node_error.as_deref().map(one_line),
+        copy: (wire.copy_height > 0)
+            .then_some(SeenCopy { height: wire.copy_height, may_still_sign: wire.waits_for_copy }),
     })
 }
 
@@ -178,6 +182,7 @@ mod tests {
                     is_late: number > 0,
                     too_long: (number > 0).then(|| "at most 1 byte".to_owned()),
                     has_old_shares: number == 1,
+                    copy: (number > 0).then_some(SeenCopy { height: 7, may_still_sign: number > 1 }),
                 },
             )
         };

@@ -5,6 +5,7 @@ use crate::hold::Hold;
 use crate::start::{Sight, Start, StartWait};
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
+use interlock_health::SeenCopy;
 use interlock_proto::v1::{self, BlockOutcome, Standing};
 use interlock_proto::{WITNESSED_MAX, content_to_wire, position_to_wire};
 use std::collections::{BTreeMap, VecDeque};
@@ -377,7 +378,7 @@ impl Notes {
     pub fn add_request(&mut self, height: u64) {
         self.asked_height = height;
         if !self.has_started() {
-            self.wait.first_asked_height = Some(self.wait.first_asked_height.unwrap_or(height).min(height));
+            self.wait.add_request(height);
         }
     }
 
@@ -393,24 +394,33 @@ impl Notes {
     }
 
     pub fn start(&self) -> Start {
+        self.wait.decide(self.asked_height, &self.sight())
+    }
+
+    /// What the other signers of the key must know. It does not depend on the requests of the own node, which may lag.
+    pub fn copy(&self) -> Option<SeenCopy> {
+        let height = self.wait.copy_height()?;
+        Some(SeenCopy { height, may_still_sign: self.wait.decide(u64::MAX, &self.sight()) != Start::Now })
+    }
+
+    fn sight(&self) -> Sight {
         let synced = self.nodes.iter().filter_map(|node| {
             let head = node.head.as_ref().ok()?;
             (!head.catching_up && !self.is_old(head.height)).then_some((node, head))
         });
-        let sight = Sight {
+        Sight {
             has_looked: self.has_looked(),
             has_read_all: self.wait.first_asked_height.is_none()
                 || self.nodes.iter().all(|node| node.read_height.is_some()),
             stands_still: synced.clone().map(|(_, head)| head.stands_still).min() == Some(true),
             is_essential: synced.filter_map(|(node, _)| node.is_essential).max(),
             blindness: self.blindness(),
-        };
-        self.wait.decide(self.asked_height, &sight)
+        }
     }
 
     /// Whether one node was read up to the first request. A failed request is no look.
     fn has_looked(&self) -> bool {
-        let Some(asked) = self.wait.first_asked_height else { return true };
+        let Some(asked) = self.wait.present_height() else { return true };
         let mut heights = self.nodes.iter().filter_map(|node| node.read_height);
         self.nodes.is_empty() || heights.any(|height| height.saturating_add(1) >= asked)
     }
@@ -427,7 +437,7 @@ impl Notes {
 
     /// Lets requests through until the key is stopped again.
     pub fn begin(&mut self) {
-        self.wait.begin();
+        self.wait.begin(self.asked_height);
     }
 
     /// Why the first node cannot be read, if no node can.

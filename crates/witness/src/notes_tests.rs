@@ -58,6 +58,38 @@ fn a_wrong_first_request_does_not_outlast_a_right_one() {
     }
 }
 
+/// Bug: a request that was refused anyway counted as the present. So a node that lags ended the look and the wait.
+#[test]
+fn an_old_request_lets_no_later_one_pass_a_node_that_lags() {
+    for wait_blocks in [None, Some(1)] {
+        let mut notes = Notes::new(1, wait_blocks);
+        (notes.nodes[0].head, notes.nodes[0].is_essential) = (head(false, false), Some(false));
+        answer(&mut notes, true, true);
+        notes.add_approved(5);
+        notes.add_commit(0, 10, commit(10, false), Standing::InSet, true);
+        notes.end_look(0, 10);
+
+        notes.add_request(4);
+        assert_eq!(notes.start(), Start::Now);
+        notes.begin();
+        notes.add_request(20);
+        assert!(matches!(notes.start(), Start::Undecided(_)), "{wait_blocks:?}");
+    }
+}
+
+#[test]
+fn other_signers_learn_the_height_of_a_copy_and_its_end_but_only_during_a_start() {
+    let mut notes = waiting();
+    assert_eq!(notes.copy(), None);
+    for (height, may_still_sign) in [(8, true), (9, true), (10, false)] {
+        notes.add_commit(0, height, commit(height, height == 8), Standing::InSet, true);
+        assert_eq!(notes.copy(), Some(SeenCopy { height: 8, may_still_sign }));
+    }
+
+    answer(&mut notes, true, false);
+    assert_eq!(notes.copy(), None);
+}
+
 /// Bug: a signer that had missed the freeze signed beside the copy, as soon as it reached the guard cluster again.
 #[test]
 fn a_signer_that_is_cut_off_signs_beside_an_unknown_vote_only_after_an_answer() {

@@ -66,14 +66,22 @@ impl Chain {
     }
 
     fn read<T>(self, ask: impl AsyncFnOnce(ChainReader) -> T) -> T {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let (created, requests) = (OffsetDateTime::now_utc(), Mutex::new(0..));
-            let answer = move |path: &str| self.answer(requests.lock().next()?, path, created);
-            let url = serve(|_| None, answer).await;
-            ask(ChainReader { created, patience: SHORT, ..ChainReader::new(&url).unwrap() }).await
-        })
+        let requests = Mutex::new(0..);
+        read_with(move |path, created| self.answer(requests.lock().next()?, path, created), ask)
     }
+}
+
+/// `answer` gets the path of a request, and the time at which the reader was created.
+fn read_with<T>(
+    answer: impl Fn(&str, OffsetDateTime) -> Option<Value> + Send + 'static,
+    ask: impl AsyncFnOnce(ChainReader) -> T,
+) -> T {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let created = OffsetDateTime::now_utc();
+        let url = serve(|_| None, move |path| answer(path, created)).await;
+        ask(ChainReader { created, patience: SHORT, ..ChainReader::new(&url).unwrap() }).await
+    })
 }
 
 /// At least one node is honest, but it can be behind too.
@@ -140,6 +148,75 @@ proptest! {
         let found = found.unwrap();
         prop_assert_eq!(found.is_some(), last > known);
         prop_assert!(found.is_none_or(|height| known < height && height <= last));
+    }
+}
+
+/// Asks a node that stays at this height. Its newest block is new, and the key is a validator from `in_set_from` on.
+fn ask_halted<T>(head: u64, in_set_from: u64, ask: impl AsyncFnOnce(ChainReader) -> T) -> T {
+    let answer = move |path: &str, created| {
+        let chain = Chain { signed: BTreeSet::new(), turns: vec![Turn::Behind(0)] };
+        let mut answer = chain.answer(usize::try_from(head - STOP).ok()?, path, created)?;
+        let height = path.split(['=', '&']).nth(1).and_then(|height| height.parse().ok());
+        let is_in_set = height >= Some(in_set_from);
+        if path.starts_with("/commit") {
+            answer["signed_header"]["header"]["validators_hash"] = json!(if is_in_set { "AA" } else { "BB" });
+        } else if path.starts_with("/validators") {
+            let own = json!({"address": if is_in_set { ADDRESS } else { "EF" }, "voting_power": "2"});
+            answer = json!({"validators": [own, {"address": "CD", "voting_power": "5"}], "total": "2"});
+        }
+        Some(answer)
+    };
+    read_with(answer, async |reader| ask(reader.waiting(Duration::ZERO)).await)
+}
+
+#[test]
+fn a_stop_needs_two_new_blocks_after_the_one_in_flight_with_the_key_in_the_set() {
+    for (is_before_new, head, in_set_from, expected) in [
+        (true, STOP + 3, 0, Ok(STOP + 2..=STOP + 3)),
+        (true, STOP + 9, 0, Ok(STOP + 2..=STOP + 3)),
+        (true, STOP + 2, 0, Err(NotStopped::NoNewBlocks)),
+        (true, STOP + 3, STOP + 3, Err(NotStopped::NoValidator { height: STOP + 2 })),
+        // The blocks up to the head may be from before the stop.
+        (false, STOP + 9, 0, Err(NotStopped::NoNewBlocks)),
+    ] {
+        let checked = ask_halted(head, in_set_from, async |reader| {
+            let mut before = reader.newest_block().await?;
+            before.head.height = STOP;
+            before.time = reader.created - Duration::from_secs((!is_before_new).into());
+            reader.check_stopped(&subject(), &before).await
+        });
+        assert_eq!(checked, expected, "{is_before_new} {head}");
+    }
+}
+
+#[test]
+fn a_chain_that_stands_still_gives_its_voting_power_but_no_new_block() {
+    assert_eq!(
+        ask_halted(STOP, 0, async |reader| reader.voting_power(STOP, subject().address).await),
+        Ok((2, 7))
+    );
+    let error = ask_halted(STOP, 0, async |reader| reader.new_block().await).unwrap_err();
+    assert!(error.contains("no new block within 0 s"), "{error}");
+}
+
+#[test]
+fn a_search_reads_sixteen_blocks_at_each_end_that_the_node_keeps() {
+    for (signed, earliest_height, is_found) in [
+        (5, 0, false),
+        (6, 0, true),
+        (6, 7, false),
+        (21, 0, true),
+        (22, 0, false),
+        (STOP - 16, 0, false),
+        (STOP - 15, 0, true),
+    ] {
+        let chain = Chain { signed: [signed].into(), turns: vec![Turn::Behind(0)] };
+        let found = chain.read(async |reader| {
+            let mut newest = NewestBlock { earliest_height, ..reader.newest_block().await? };
+            newest.head.height = STOP;
+            reader.vote_above(&subject(), 5, &newest).await
+        });
+        assert_eq!(found, Ok(is_found.then_some(signed)), "{earliest_height}");
     }
 }
 

@@ -56,6 +56,8 @@ pub(crate) struct StartWait {
     has_begun: bool,
     /// The lowest one since the key may sign. So one wrong request cannot make a wait endless.
     pub(crate) first_asked_height: Option<u64>,
+    /// The same without the requests that the guard cluster refuses anyway. A node that restarts can repeat an old one.
+    first_signable_height: Option<u64>,
     /// A request has waited in vain for the nodes.
     pub(crate) has_look_ended: bool,
     /// An operator has skipped the wait of this start.
@@ -65,6 +67,28 @@ pub(crate) struct StartWait {
 impl StartWait {
     pub(crate) fn new(wait_blocks: Option<usize>) -> Self {
         Self { wait_blocks, ..Self::default() }
+    }
+
+    pub(crate) fn add_request(&mut self, height: u64) {
+        let lowest = |known: Option<u64>| Some(known.map_or(height, |known| known.min(height)));
+        self.first_asked_height = lowest(self.first_asked_height);
+        if self.is_signable(height) {
+            self.first_signable_height = lowest(self.first_signable_height);
+        }
+    }
+
+    fn is_signable(&self, height: u64) -> bool {
+        height >= self.reach_height.max(self.approved_height)
+    }
+
+    /// The chain has reached this height, so a node below it lags. `None`: no request has come.
+    pub(crate) fn present_height(&self) -> Option<u64> {
+        self.first_signable_height.or(self.first_asked_height)
+    }
+
+    fn forget_requests(&mut self) {
+        self.first_asked_height = None;
+        self.first_signable_height = None;
     }
 
     pub(crate) fn add_vote(&mut self, height: u64) {
@@ -89,7 +113,7 @@ impl StartWait {
         if std::mem::replace(&mut self.reach_height, answer.reach_height) < answer.reach_height
             && was_answered
         {
-            self.first_asked_height = None;
+            self.forget_requests();
         }
         self.is_skipped = answer.skips_wait;
         if answer.starting && answer.active {
@@ -97,15 +121,15 @@ impl StartWait {
         }
 
         self.has_begun = false;
-        self.first_asked_height = None;
+        self.forget_requests();
         self.has_look_ended = false;
         if self.wait_blocks.is_some() {
             self.quiet.clear();
         }
     }
 
-    pub(crate) fn begin(&mut self) {
-        self.has_begun |= self.is_looking() && self.wait_blocks.is_some();
+    pub(crate) fn begin(&mut self, asked_height: u64) {
+        self.has_begun |= self.is_looking() && self.wait_blocks.is_some() && self.is_signable(asked_height);
     }
 
     pub(crate) fn is_looking(&self) -> bool {
@@ -137,11 +161,15 @@ impl StartWait {
         self.signed_height > self.approved_height.max(explained)
     }
 
+    /// The newest height with a vote of a copy, while the guard cluster says that the key starts.
+    pub(crate) fn copy_height(&self) -> Option<u64> {
+        (self.may_start() && self.is_starting.is_some() && self.has_copy()).then_some(self.signed_height)
+    }
+
     /// `asked_height` is that of the newest request.
     pub(crate) fn decide(&self, asked_height: u64, sight: &Sight) -> Start {
         // Only this signer knows of that vote, so the approval rules would allow another one at its height.
-        let is_at_copy = self.first_asked_height.is_some() && asked_height <= self.signed_height;
-        if self.may_start() && self.is_starting.is_some() && self.has_copy() && is_at_copy {
+        if self.first_asked_height.is_some() && Some(asked_height) <= self.copy_height() {
             return Start::Later(self.text());
         }
 
@@ -162,7 +190,7 @@ impl StartWait {
 
     fn wait(&self, sight: &Sight) -> Start {
         let is_quiet = self.quiet.len() >= self.blocks_needed();
-        let present = self.first_asked_height.unwrap_or(0).saturating_sub(FINAL_BELOW_ASKED);
+        let present = self.present_height().unwrap_or(0).saturating_sub(FINAL_BELOW_ASKED);
         if is_quiet && self.quiet.last() >= Some(&present) {
             return Start::Now;
         }
@@ -198,154 +226,5 @@ impl StartWait {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    /// The guard cluster has approved this height, and the key was then frozen.
-    const APPROVED: u64 = 100;
-
-    fn unfrozen(wait_blocks: Option<usize>) -> StartWait {
-        let mut wait = StartWait { approved_height: APPROVED, ..StartWait::new(wait_blocks) };
-        let reach_height = APPROVED;
-        wait.follow(&v1::WitnessResponse {
-            active: true,
-            starting: true,
-            reach_height,
-            ..Default::default()
-        });
-        wait
-    }
-
-    fn sight(is_essential: bool, stands_still: bool) -> Sight {
-        Sight {
-            has_looked: true,
-            has_read_all: true,
-            stands_still,
-            is_essential: Some(is_essential),
-            blindness: None,
-        }
-    }
-
-    impl StartWait {
-        fn read(&mut self, height: u64, is_signed: bool) {
-            if is_signed {
-                self.add_vote(height);
-            }
-            self.add_block(height, true);
-        }
-
-        fn ask(&mut self, height: u64, sight: &Sight) -> Start {
-            self.first_asked_height.get_or_insert(height);
-            self.decide(height, sight)
-        }
-    }
-
-    proptest! {
-        /// Bug: by default, a key began beside a copy. With `wait_blocks`, old blocks of a lagging node ended the wait.
-        ///
-        /// The copy has signed since the freeze, with pauses. At the unfreeze, it has been back for two blocks.
-        #[test]
-        fn no_key_begins_beside_a_copy_and_each_begins_after_its_stop(
-            pauses in prop::collection::btree_set(APPROVED + 2..146, 0..40),
-            lag in 0..15_u64,
-            wait_blocks in prop::option::of(1..5_usize),
-            stop in 150..180_u64,
-        ) {
-            let is_signed = |height| height <= stop && !pauses.contains(&height);
-            let mut wait = unfrozen(wait_blocks);
-            (APPROVED..148 - lag).for_each(|height| wait.read(height, is_signed(height)));
-
-            let mut began = None;
-            for asked in 150..300 {
-                let shown = asked - FINAL_BELOW_ASKED - lag;
-                wait.read(shown, is_signed(shown));
-                if wait.ask(asked, &sight(false, false)) == Start::Now {
-                    began = Some(asked);
-                    break;
-                }
-            }
-            let needed = wait_blocks.map_or(QUIET_BLOCKS, |blocks| blocks as u64);
-            prop_assert_eq!(began, Some(stop + needed + FINAL_BELOW_ASKED + lag));
-        }
-    }
-
-    #[test]
-    fn by_default_only_a_vote_without_an_approval_costs_a_block() {
-        let mut wait = unfrozen(None);
-        wait.read(APPROVED, true);
-        let lagging = Sight { has_looked: false, ..sight(false, false) };
-        let blind = Sight { has_looked: false, blindness: Some("down".to_owned()), ..sight(false, false) };
-        assert!(matches!(wait.ask(APPROVED + 1, &blind), Start::Undecided(_)));
-        assert_eq!(wait.ask(APPROVED + 1, &sight(false, false)), Start::Now);
-
-        let partial = Sight { has_read_all: false, ..sight(false, true) };
-        assert!(
-            matches!(wait.ask(APPROVED + 1, &partial), Start::Undecided(_)),
-            "another node may show a copy"
-        );
-
-        wait.has_look_ended = true;
-        assert_eq!(wait.ask(APPROVED + 1, &partial), Start::Now);
-        assert_eq!(wait.ask(APPROVED + 1, &blind), Start::Now);
-        assert!(
-            matches!(wait.ask(APPROVED + 1, &lagging), Start::Undecided(_)),
-            "its next block may show a copy"
-        );
-    }
-
-    #[test]
-    fn a_skip_ends_each_wait_but_allows_no_height_of_a_copy() {
-        for wait_blocks in [None, Some(3)] {
-            let mut wait = unfrozen(wait_blocks);
-            wait.read(120, true);
-            assert!(matches!(wait.ask(121, &sight(false, false)), Start::Later(_)));
-
-            let (active, starting, reach_height) = (true, true, APPROVED);
-            wait.follow(&v1::WitnessResponse {
-                active,
-                starting,
-                reach_height,
-                skips_wait: true,
-                ..Default::default()
-            });
-            assert_eq!(wait.ask(121, &sight(false, false)), Start::Now);
-            assert!(matches!(wait.ask(120, &sight(false, false)), Start::Later(_)));
-        }
-    }
-
-    #[test]
-    fn a_node_that_stands_still_ends_no_wait_for_a_copy_unless_the_chain_needs_the_key() {
-        let mut wait = unfrozen(None);
-        wait.read(120, true);
-        assert!(matches!(wait.ask(121, &sight(false, true)), Start::Later(_)));
-        assert!(matches!(wait.ask(121, &sight(true, false)), Start::AfterCopy(_)));
-        assert_eq!(wait.ask(121, &sight(true, true)), Start::Now);
-
-        // An operator has imported the history of the copy.
-        wait.reach_height = 120;
-        assert_eq!(wait.ask(121, &sight(false, true)), Start::Now);
-        assert_eq!(wait.ask(121, &sight(true, false)), Start::Now);
-    }
-
-    #[test]
-    fn a_key_that_its_chain_needs_does_not_begin_beside_a_copy_below_its_floor() {
-        let mut wait = unfrozen(None);
-        wait.reach_height = 130;
-        for asked in 110..=131 {
-            wait.read(asked - 1, true);
-            let start = wait.ask(asked, &sight(true, false));
-            assert!(start != Start::Now || asked <= wait.reach_height, "{asked}");
-        }
-    }
-
-    /// A validator node that restarts can ask for an old height.
-    #[test]
-    fn no_height_of_a_copy_is_signed_before_the_first_approval() {
-        let mut wait = unfrozen(None);
-        (110..130).for_each(|height| wait.read(height, height <= 120));
-        assert_eq!(wait.ask(130, &sight(false, false)), Start::Now);
-        wait.begin();
-        assert!(matches!(wait.ask(120, &sight(true, true)), Start::Later(_)));
-    }
-}
+#[path = "start_tests.rs"]
+mod tests;

@@ -101,7 +101,7 @@ const ARROWS: [Arrow; 44] = [
     arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, CLIENT, PROTO, LEASE_ENGINE], &[]),
     arrow(LEASE_ENGINE, &[CORE, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
     // Not GATE, KEYSTORES or CLIENT: it reads what strangers send, so it must not sign or ask for approvals.
-    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP, DOCUMENT, HOST], &[HEALTH]),
+    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP, DOCUMENT, HOST, HEALTH], &[]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,

@@ -311,6 +311,7 @@ impl World {
             shares: (self.key_type == KeyType::Split).then_some(Shares { threshold: 2, cosigners }),
             is_cosigner_only: false,
             too_long: None,
+            copy: None,
             has_old_shares: false,
         }
     }

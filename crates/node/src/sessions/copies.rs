@@ -1,79 +1,79 @@
-//! The signers that have proved a copy of a key, and still wait for its end.
+//! The copies of starting keys that signers have seen on the chain.
 //!
-//! The holder may read no chain node. So while one signer waits, the leader gives no signer an approval.
+//! The holder may read no chain node, so the leader refuses it for the other signers. Each guard node gets their
+//! reports, so a new leader knows them too. Invariant: no report holds a key for more than [`REPORT_LASTS`].
 
-use interlock_core::{KeyId, SignerId};
+use interlock_core::{Holder, Incarnation, KeyId, KeyRecord, KeyState, SignerId};
+use interlock_health::SeenCopy;
 use interlock_host::Mutex;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// A signer that waits reports each second.
-const REPORT_LASTS: Duration = Duration::from_secs(10);
-/// The node of that signer can be stuck. It must not stop the key permanently.
-const PROOF_LASTS: Duration = Duration::from_mins(10);
+/// The signer can die, and its chain node can be stuck.
+const REPORT_LASTS: Duration = Duration::from_mins(10);
 
-/// What one report says about a copy.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CopyReport {
-    pub(crate) has_foreign_vote: bool,
-    /// The signer would not begin the key now.
-    pub(crate) waits: bool,
-}
-
-#[derive(Debug)]
-struct Proof {
-    at: Instant,
-    held_until: Option<Instant>,
+/// What one signer has said about one key.
+#[derive(Debug, Clone)]
+pub(crate) struct Report {
+    signer: SignerId,
+    process: Incarnation,
+    copy: SeenCopy,
+    /// When it first named this height.
+    since: Instant,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Copies(Mutex<BTreeMap<KeyId, BTreeMap<SignerId, Proof>>>);
+pub(crate) struct Copies(Mutex<BTreeMap<(KeyId, SignerId), Report>>);
 
 impl Copies {
-    /// Call this with each report of a registered signer.
-    pub(crate) fn record(&self, key: KeyId, signer: &SignerId, report: CopyReport, now: Instant) {
-        let mut keys = self.0.lock();
-        if report.has_foreign_vote {
-            keys.entry(key).or_default().insert(signer.clone(), Proof { at: now, held_until: None });
-        }
-        let Some(proofs) = keys.get_mut(&key) else { return };
-        proofs.retain(|_, proof| now < proof.at + PROOF_LASTS);
-        if let Some(proof) = proofs.get_mut(signer) {
-            proof.held_until = report.waits.then_some(now + REPORT_LASTS);
+    /// Takes all copies that a process sees now. What an earlier process saw stays, because the new one may not have
+    /// read the chain yet.
+    pub(crate) fn record(&self, from: &Holder, seen: &BTreeMap<KeyId, SeenCopy>, now: Instant) {
+        let mut reports = self.0.lock();
+        reports.retain(|(key, signer), report| {
+            *signer != from.signer || report.process != from.incarnation || seen.contains_key(key)
+        });
+
+        for (key, copy) in seen {
+            let id = (*key, from.signer.clone());
+            let earlier = reports.get(&id).filter(|earlier| earlier.copy.height == copy.height);
+            let since = earlier.map_or(now, |earlier| earlier.since);
+            let report =
+                Report { signer: from.signer.clone(), process: from.incarnation, copy: *copy, since };
+            reports.insert(id, report);
         }
     }
 
-    /// Why the key gets no approval. `None`: no signer waits for a copy.
-    pub(crate) fn reason(&self, key: KeyId, now: Instant) -> Option<String> {
-        let keys = self.0.lock();
-        let (signer, _) = keys.get(&key)?.iter().find(|(_, proof)| Some(now) < proof.held_until)?;
-        Some(format!("signer {signer} has seen a copy of the key, and waits until it has stopped"))
+    /// The reports about a key that still count. The witness of `asker` decides for itself, and knows more.
+    pub(crate) fn of_others(&self, key: KeyId, asker: &SignerId, now: Instant) -> Vec<Report> {
+        let reports = self.0.lock();
+        let of_key = reports.iter().filter(|((of, signer), _)| *of == key && signer != asker);
+        of_key.map(|(_, report)| report).filter(|report| now < report.since + REPORT_LASTS).cloned().collect()
+    }
+}
+
+impl Report {
+    /// Why the key gets no approval at this height.
+    pub(crate) fn refusal(&self, record: &KeyRecord, height: u64) -> Option<String> {
+        let Self { signer, copy, .. } = self;
+        let is_starting = record.is_starting && record.state == KeyState::Active;
+        let last = record.watermark.cometbft()?.last;
+        let is_imported = last.is_some_and(|last| copy.height <= last.position.height);
+        if !is_starting || is_imported || !record.is_registered(signer) {
+            return None;
+        }
+
+        if copy.may_still_sign && !record.skips_wait() {
+            return Some(format!(
+                "signer {signer} has seen a copy of the key, and waits until it has stopped"
+            ));
+        }
+        (height <= copy.height).then(|| {
+            format!("signer {signer} has seen a vote of a copy of the key at height {}", copy.height)
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Bug: the holder had a wrong RPC address. It signed beside a copy that the standby had reported.
-    #[test]
-    fn only_a_proof_and_a_present_wait_of_one_signer_hold_a_key_and_not_for_ever() {
-        let (copies, key, start) = (Copies::default(), KeyId([1; 32]), Instant::now());
-        for (second, signer, has_foreign_vote, waits, is_held) in [
-            (0, "beta", false, true, false),
-            (1, "beta", true, false, false),
-            (2, "alpha", false, true, false),
-            (3, "beta", false, true, true),
-            (4, "alpha", false, false, true),
-            (5, "beta", false, false, false),
-            (6, "beta", true, true, true),
-            (16, "alpha", false, false, false),
-            (605, "beta", false, true, true),
-            (606, "beta", false, true, false),
-        ] {
-            let now = start + Duration::from_secs(second);
-            copies.record(key, &signer.parse().unwrap(), CopyReport { has_foreign_vote, waits }, now);
-            assert_eq!(copies.reason(key, now).is_some(), is_held, "{second}");
-        }
-    }
-}
+#[path = "copies_tests.rs"]
+mod tests;

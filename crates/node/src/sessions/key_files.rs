@@ -81,11 +81,6 @@ impl KeyFiles {
         Some(v1::KeyHold { reason: found.hold_reason(), left_ms: millis(left) })
     }
 
-    /// Why the key gets no approval now.
-    pub(crate) fn refusal(&self, key: KeyId, now: Instant) -> Option<String> {
-        self.hold(key, now).map(|hold| hold.reason).or_else(|| self.copies.reason(key, now))
-    }
-
     /// For each key that is held or was held lately, the last moment of that hold up to now.
     pub(crate) fn held_at(&self, now: Instant) -> BTreeMap<KeyId, Instant> {
         let keys = self.findings.lock();

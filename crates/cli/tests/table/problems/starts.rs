@@ -217,6 +217,37 @@ fn a_holder_without_a_witness_waits_for_the_copy_that_its_standby_sees() {
     world.sign_next();
 }
 
+/// Bugs: votes from before the key was added held no other signer. A new leader had forgotten the copy.
+#[test]
+fn a_new_leader_keeps_a_new_key_waiting_for_the_copy_that_its_standby_sees() {
+    let mut world = World::with_key(Kind::Ed25519, 3);
+    let (node, url) = ChainNode::start(world.height);
+    world.height += 3;
+    node.lock().signed.insert(world.height);
+    node.lock().height = world.height;
+    let unwatched = std::mem::replace(
+        &mut world.chain.witness,
+        format!("rpc_addresses = ['{url}']\nlive_votes = 'none'\n"),
+    );
+    world.add_machine(BETA);
+    world.wait_for(&[Problem::Waiting], true, |_| {});
+    world.chain.witness = unwatched;
+    world.add_machine(ALPHA);
+    let refuses = |world: &mut World, height, why: &str| {
+        world.must("failover val --to alpha --force --reason test");
+        until(why, || world.refusal(ALPHA, height, RIVAL).contains(why));
+    };
+
+    let leader = world.json("cluster status")["leader"].as_u64().unwrap();
+    world.nodes.remove(&leader);
+    let height = world.height;
+    refuses(&mut world, height + 1, "signer beta has seen a copy");
+
+    world.must("key unfreeze val --skip-wait --reason checked");
+    refuses(&mut world, height, "a vote of a copy of the key at height");
+    world.sign_next();
+}
+
 #[test]
 fn a_skip_ends_one_wait_and_is_in_the_audit_trail() {
     let mut world = World::with_key(Kind::Ed25519, 1);

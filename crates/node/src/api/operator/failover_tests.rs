@@ -1,42 +1,8 @@
 //! Tests which failovers are answered from the record, before any drain starts.
 
 use super::*;
-use interlock_core::cometbft::CometbftRecord;
-use interlock_core::{
-    ChainId, ChainIdentity, Incarnation, KeyName, Policy, PublicKey, Reason, Rule, SignerId, Watermark,
-};
-
-fn holder(name: &str) -> Holder {
-    Holder { signer: SignerId::parse(name).unwrap(), incarnation: Incarnation([1; 16]) }
-}
-
-fn record(state: KeyState) -> KeyRecord {
-    KeyRecord {
-        name: KeyName::parse("val").unwrap(),
-        chain: ChainIdentity::Cometbft(ChainId::parse("c").unwrap()).into(),
-        public_key: PublicKey::new(&[1; 32]).unwrap(),
-        state,
-        policy: Policy::default(),
-        signers: [SignerId::parse("alpha").unwrap(), SignerId::parse("beta").unwrap()].into(),
-        epoch: Epoch(5),
-        holder: Some(holder("beta")),
-        version: 1,
-        watermark: Watermark::Cometbft(CometbftRecord::new(0)),
-        window_height: None,
-        automation_paused: None,
-        unused: None,
-        removed_version: None,
-        old_history: None,
-        shares: None,
-        is_starting: false,
-        freezes_by_default: false,
-        explained_height: None,
-        freeze_note: None,
-        team_name: None,
-        wait_skipped_version: None,
-        primary: None,
-    }
-}
+use crate::test_records::record;
+use interlock_core::{Reason, Rule};
 
 fn request(to: Option<&str>, expected_epoch: Option<u64>) -> v1::FailoverRequest {
     v1::FailoverRequest {

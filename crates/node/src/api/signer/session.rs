@@ -13,6 +13,7 @@ use crate::placement::drain::DrainRequest;
 use crate::sessions::inbox::{Change, Inbox};
 use crate::sessions::{Cadence, KEYS_AT_ONCE, KeyReport, LATE_MAX};
 use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
+use interlock_health::SignerReport;
 use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
@@ -287,6 +288,19 @@ impl Session {
         Ok(())
     }
 
+    /// Keys of other signers are left out, so that no caller can fill the memory of this node.
+    fn record_copies(&self, report: &SignerReport) {
+        let is_own = |key: &KeyId| {
+            let signer = &self.holder.signer;
+            self.shared
+                .state
+                .read(|applied| applied.state.key(*key).is_some_and(|it| it.is_registered(signer)))
+        };
+        let copies = report.keys.iter().filter_map(|(key, report)| Some((*key, report.copy?)));
+        let copies = copies.filter(|(key, _)| is_own(key)).collect();
+        self.shared.sessions.key_files.copies.record(&self.holder, &copies, Instant::now());
+    }
+
     async fn heartbeat(&mut self, request: v1::SessionRequest, inbox: &Inbox) -> Result<(), String> {
         let Some(v1::session_request::Kind::Heartbeat(heartbeat)) = request.kind else {
             return Err("only heartbeats follow Hello".to_owned());
@@ -300,6 +314,7 @@ impl Session {
             let with_shares = report.keys.iter().filter(|(_, it)| it.shares.is_some());
             self.split_keys = with_shares.map(|(key, _)| *key).collect();
             self.backlog.extend(self.split_keys.intersection(&self.approved));
+            self.record_copies(&report);
             self.shared.sessions.report(&self.holder, report);
         }
         if let Err(status) = self.change_keys(&heartbeat, inbox) {

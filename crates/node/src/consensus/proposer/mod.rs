@@ -180,10 +180,7 @@ impl Proposer {
         command: Command,
         enqueue: impl FnOnce(Waiting) -> bool,
     ) -> Result<PendingVerdict, ProposeError> {
-        // This also stops a signer that has no witness, or has not learned of the hold yet.
-        if matches!(command.action, Action::Approve { .. } | Action::Reserve { .. })
-            && let Some(reason) = self.key_files.refusal(command.key, std::time::Instant::now())
-        {
+        if let Some(reason) = self.hold_reason(&command) {
             return Err(not_proposed(reason));
         }
         check_understood(&command)?;
@@ -195,6 +192,21 @@ impl Proposer {
             )));
         }
         Ok(verdict)
+    }
+
+    /// This also stops a signer that has no witness, or has not learned of the hold yet.
+    fn hold_reason(&self, command: &Command) -> Option<String> {
+        let (key, now) = (command.key, std::time::Instant::now());
+        let (holder, height) = command.action.asked_height()?;
+        if let Some(hold) = self.key_files.hold(key, now) {
+            return Some(hold.reason);
+        }
+
+        let reports = self.key_files.copies.of_others(key, &holder.signer, now);
+        let state = &self.appender.state;
+        reports
+            .iter()
+            .find_map(|report| state.read(|applied| report.refusal(applied.state.key(key)?, height)))
     }
 }
 

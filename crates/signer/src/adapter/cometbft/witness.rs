@@ -103,7 +103,7 @@ impl Witness {
         let task = async move {
             let _followers = interlock_witness::watch(subject, nodes, &running.notes, &turns);
             tokio::select! {
-                () = running.show_heights(own_count) => {}
+                () = running.show_chain(own_count) => {}
                 () = running.keep_reporting() => {}
                 () = super::stopped(&mut stop) => {}
             }
@@ -190,15 +190,22 @@ impl Witness {
         }
     }
 
-    /// Reports the state of the validator nodes. A node that does not answer is unknown, never "caught up".
-    async fn show_heights(&self, own_count: usize) {
+    /// Gives the sessions the state of the validator nodes, and a copy. A node that does not answer is unknown, never
+    /// "caught up".
+    async fn show_chain(&self, own_count: usize) {
         let (mut notes, mut shown) = (self.notes.subscribe(), ChainHealth::default());
+        let mut shown_copy = None;
         loop {
             let heads: Vec<(u64, bool)> =
                 notes.borrow_and_update().heads(own_count, Instant::now()).collect();
             let health = combined(&heads);
             if std::mem::replace(&mut shown, health) != health {
                 self.signer.health.chain(health);
+            }
+
+            let copy = notes.borrow().copy();
+            if std::mem::replace(&mut shown_copy, copy) != copy {
+                self.signer.health.reporter.change_key(self.signer.key.id(), |report| report.copy = copy);
             }
             drop(timeout(REPORT_EVERY, notes.changed()).await);
         }

@@ -6,7 +6,6 @@ mod validators;
 use crate::api::Shared;
 use crate::api::answer::no_verdict;
 use crate::common::audit_wire::hex;
-use crate::sessions::copies::CopyReport;
 use crate::sessions::witnessed::{ChainView, WitnessedKey};
 use interlock_core::events::{ChainRecord, Note};
 use interlock_core::witness::{Block, Judgement, Outcome, REASON_PREFIX, Sighting, Witnessed, was_idle_in};
@@ -63,9 +62,6 @@ impl Call<'_> {
         let judged = report.votes.iter().zip(&votes).zip(judgements);
         let foreign: Vec<_> =
             judged.filter(|(_, it)| *it == Judgement::Foreign).map(|(vote, _)| vote).collect();
-        let waits = report.waiting.is_some() && record.is_starting && !record.skips_wait();
-        let of_copy = CopyReport { has_foreign_vote: !foreign.is_empty(), waits };
-        self.shared.sessions.key_files.copies.record(key, &self.signer, of_copy, Instant::now());
 
         let mut blocks = blocks_of(report);
         for block in &mut blocks {
