@@ -57,8 +57,12 @@ impl Looks {
         let question = Question { key: Arc::clone(key), version, answer };
         let ask = async { self.questions.send(question).await.is_ok() && answered.await == Ok(true) };
         let has_answer = timeout(ANSWER_TIMEOUT, ask).await.ok();
-        let late = self.late_answers.lock().remove(&key.id()).filter(|(asked_at, _)| *asked_at == version);
-        has_answer.or(late.map(|(_, has_answer)| has_answer))
+        has_answer.or(self.take_late_answer(key.id(), version))
+    }
+
+    fn take_late_answer(&self, key: KeyId, version: u64) -> Option<bool> {
+        let (asked_version, has_answer) = self.late_answers.lock().remove(&key)?;
+        (asked_version == version).then_some(has_answer)
     }
 }
 
@@ -142,4 +146,20 @@ async fn look(
     // A node can refuse the present epoch until it has its first block.
     let (has_previous, _) = tokio::join!(read(present.saturating_sub(1)), read(present));
     has_previous && node.is_sound
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Bug: a look for the frozen key let it begin after the unfreeze, beside a copy that had started since.
+    #[test]
+    fn a_late_answer_serves_one_request_and_none_after_a_change_of_the_key() {
+        let (looks, key) = (Looks::new().0, KeyId([1; 32]));
+        for (version, expected) in [(2, Some(true)), (3, None)] {
+            looks.late_answers.lock().insert(key, (2, true));
+            assert_eq!(looks.take_late_answer(key, version), expected);
+            assert_eq!(looks.take_late_answer(key, 2), None);
+        }
+    }
 }
