@@ -1,6 +1,6 @@
 //! Replaces a leader that has ended or is cut off, without waiting for an election timeout (ADR 0055).
 //!
-//! A node has *lost* its leader if it no longer hears that leader, and a new connection to it fails. If a majority
+//! A node has *lost* its leader if it gets no message of that leader, and a new connection to it fails. If a majority
 //! has lost it, the voter with the newest log starts the election of a transfer. Invariant: the questions change no
 //! vote and no lease, so a leader stays unless a majority has just lost it. Raft alone decides who wins.
 
