@@ -33,6 +33,13 @@ pub struct Remembered {
 }
 
 impl Remembered {
+    /// Whether the key stays stopped in a restore of this version of its record. A host that was replaced can remember
+    /// a freeze that has ended since.
+    pub fn stops(&self, cluster: ClusterId, version: u64) -> bool {
+        let has_ended = cluster == self.cluster && self.version.is_some_and(|known| known < version);
+        self.is_stopped && !has_ended
+    }
+
     /// What a guard cluster has lost, if it describes the key like this. A lagging guard node looks the same, unless
     /// its view has a lease of this process.
     pub fn lost_by(&self, cluster: ClusterId, view: &KeyView) -> Option<String> {

@@ -102,3 +102,12 @@ fn the_next_process_reads_the_stops_of_100_000_keys() {
     memory.write(&disk, state_dir).unwrap();
     assert!(KeyMemory::read_or_forget(&disk, state_dir) == memory);
 }
+
+/// Bug: a restore froze a key that had been frozen only while one of its hosts was replaced.
+#[test]
+fn a_stop_counts_unless_the_same_cluster_has_a_newer_record() {
+    let stop = Remembered { cluster: CLUSTER, is_stopped: true, version: Some(4), approved: None };
+    assert_eq!([3, 4, 5].map(|version| stop.stops(CLUSTER, version)), [true, true, false]);
+    assert!(stop.stops(RESTORED, 5) && Remembered { version: None, ..stop }.stops(CLUSTER, 5));
+    assert!(!Remembered { is_stopped: false, ..stop }.stops(CLUSTER, 3));
+}

@@ -210,7 +210,7 @@ impl Notes {
     }
 
     pub(crate) fn add_vote(&mut self, vote: Verified) {
-        self.wait.add_vote(vote.position.height);
+        self.wait.add_vote(vote.position.height, vote.content.timestamp.seconds);
         if self.own.get(&vote.position) != Some(&vote.content)
             && self.votes.iter().all(|(known, _)| *known != vote)
         {
@@ -375,10 +375,10 @@ impl Notes {
     }
 
     /// Notes a request of a validator node.
-    pub fn add_request(&mut self, height: u64) {
+    pub fn add_request(&mut self, height: u64, unix_seconds: i64) {
         self.asked_height = height;
         if !self.has_started() {
-            self.wait.add_request(height);
+            self.wait.add_request(height, unix_seconds);
         }
     }
 

@@ -53,7 +53,7 @@ fn a_wrong_first_request_does_not_outlast_a_right_one() {
     answer(&mut notes, true, true);
     notes.end_look(0, 10);
     for (height, begins) in [(50_000_000, false), (11, true)] {
-        notes.add_request(height);
+        notes.add_request(height, 0);
         assert_eq!(notes.start() == Start::Now, begins);
     }
 }
@@ -69,10 +69,10 @@ fn an_old_request_lets_no_later_one_pass_a_node_that_lags() {
         notes.add_commit(0, 10, commit(10, false), Standing::InSet, true);
         notes.end_look(0, 10);
 
-        notes.add_request(4);
+        notes.add_request(4, 0);
         assert_eq!(notes.start(), Start::Now);
         notes.begin();
-        notes.add_request(20);
+        notes.add_request(20, 0);
         assert!(matches!(notes.start(), Start::Undecided(_)), "{wait_blocks:?}");
     }
 }

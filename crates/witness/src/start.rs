@@ -44,6 +44,8 @@ pub(crate) struct StartWait {
     wait_blocks: Option<usize>,
     /// The newest height with a vote of the key.
     signed_height: u64,
+    /// The newest timestamp of such a vote, in seconds since 1970.
+    signed_at: i64,
     /// The newest heights above it that could have shown a vote.
     quiet: BTreeSet<u64>,
     /// The guard cluster has approved or imported a message at this height.
@@ -58,6 +60,8 @@ pub(crate) struct StartWait {
     pub(crate) first_asked_height: Option<u64>,
     /// The same without the requests that the guard cluster refuses anyway. A node that restarts can repeat an old one.
     first_signable_height: Option<u64>,
+    /// When the first request came, in seconds since 1970.
+    first_asked_at: Option<i64>,
     /// A request has waited in vain for the nodes.
     pub(crate) has_look_ended: bool,
     /// An operator has skipped the wait of this start.
@@ -69,7 +73,8 @@ impl StartWait {
         Self { wait_blocks, ..Self::default() }
     }
 
-    pub(crate) fn add_request(&mut self, height: u64) {
+    pub(crate) fn add_request(&mut self, height: u64, unix_seconds: i64) {
+        self.first_asked_at.get_or_insert(unix_seconds);
         let lowest = |known: Option<u64>| Some(known.map_or(height, |known| known.min(height)));
         self.first_asked_height = lowest(self.first_asked_height);
         if self.is_signable(height) {
@@ -89,9 +94,11 @@ impl StartWait {
     fn forget_requests(&mut self) {
         self.first_asked_height = None;
         self.first_signable_height = None;
+        self.first_asked_at = None;
     }
 
-    pub(crate) fn add_vote(&mut self, height: u64) {
+    pub(crate) fn add_vote(&mut self, height: u64, unix_seconds: i64) {
+        self.signed_at = self.signed_at.max(unix_seconds);
         self.signed_height = self.signed_height.max(height);
         self.quiet.retain(|quiet| *quiet > self.signed_height);
     }
@@ -155,10 +162,11 @@ impl StartWait {
     }
 
     /// The chain has a vote that no signing history explains. The floor of a restore can be above the chain, so it
-    /// explains no vote that came after the first request.
+    /// explains no vote that was made after the first request. The time decides that, because a node that lags asks
+    /// for heights that the key has signed long ago.
     fn has_copy(&self) -> bool {
-        let explained = self.reach_height.min(self.first_asked_height.unwrap_or(u64::MAX));
-        self.signed_height > self.approved_height.max(explained)
+        let is_new = self.first_asked_at.is_some_and(|asked_at| self.signed_at > asked_at);
+        self.signed_height > self.approved_height && (self.signed_height > self.reach_height || is_new)
     }
 
     /// The newest height with a vote of a copy, while the guard cluster says that the key starts.

@@ -23,16 +23,17 @@ fn sight(is_essential: bool, stands_still: bool) -> Sight {
     }
 }
 
+/// Each block takes one second, so its height is also its time.
 impl StartWait {
     fn read(&mut self, height: u64, is_signed: bool) {
         if is_signed {
-            self.add_vote(height);
+            self.add_vote(height, height.cast_signed());
         }
         self.add_block(height, true);
     }
 
     fn ask(&mut self, height: u64, sight: &Sight) -> Start {
-        self.add_request(height);
+        self.add_request(height, height.cast_signed());
         self.decide(height, sight)
     }
 }
@@ -129,6 +130,47 @@ fn a_key_that_its_chain_needs_does_not_begin_beside_a_copy_below_its_floor() {
         wait.read(asked - 1, true);
         let start = wait.ask(asked, &sight(true, false));
         assert!(start != Start::Now || asked <= wait.reach_height, "{asked}");
+    }
+}
+
+/// Bug: the node of a standby asked for an old height. So the key's own votes counted as a copy, and held the holder.
+#[test]
+fn a_vote_below_the_floor_is_a_copy_only_if_it_was_made_after_the_first_request() {
+    for (signed_at, expected) in [(120, None), (200, None), (201, Some(120))] {
+        let mut wait = unfrozen(None);
+        wait.reach_height = 130;
+        wait.add_request(110, 200);
+        wait.add_vote(120, signed_at);
+        wait.add_request(121, 300);
+        assert_eq!(wait.copy_height(), expected, "{signed_at}");
+        assert_eq!(wait.text().contains("a copy signs it"), expected.is_some());
+    }
+}
+
+/// The first answer only says what was imported before.
+#[test]
+fn only_an_import_or_a_stop_makes_the_next_request_the_first() {
+    for (was_answered, active, reach_height, is_forgotten) in [
+        (true, true, APPROVED + 1, true),
+        (true, false, APPROVED, true),
+        (true, true, APPROVED, false),
+        (false, true, APPROVED + 1, false),
+    ] {
+        let mut wait = if was_answered { unfrozen(None) } else { StartWait::new(None) };
+        wait.add_request(110, 0);
+        wait.follow(&v1::WitnessResponse { active, starting: true, reach_height, ..Default::default() });
+        assert_eq!(wait.present_height().is_none(), is_forgotten, "{was_answered} {active} {reach_height}");
+    }
+}
+
+/// A second node can show a vote after the first has shown later blocks.
+#[test]
+fn a_late_vote_cancels_only_the_quiet_blocks_up_to_its_height() {
+    for (signed, begins) in [(110, true), (111, false)] {
+        let mut wait = unfrozen(None);
+        (111..=112).for_each(|height| wait.read(height, false));
+        wait.read(signed, true);
+        assert_eq!(wait.ask(114, &sight(false, false)) == Start::Now, begins);
     }
 }
 

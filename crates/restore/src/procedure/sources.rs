@@ -67,14 +67,14 @@ impl Sources {
         let mut found = Evidence::default();
         for path in &self.watermarks {
             if let Some(signer) = add_watermarks(&mut found, path)?.filter(|_| path.is_dir()) {
-                add_memory(&mut found, path, &signer, !self.signers_run)?;
+                add_memory(&mut found, state, path, &signer, !self.signers_run)?;
             }
         }
         for (owner, path) in &self.memories {
-            add_memory(&mut found, path, owner, !self.signers_run)?;
+            add_memory(&mut found, state, path, owner, !self.signers_run)?;
         }
         for (owner, path) in &self.revoked_memories {
-            add_memory(&mut found, path, owner, false)?;
+            add_memory(&mut found, state, path, owner, false)?;
         }
         found.sources.extend_from_slice(&self.histories.sources);
         found.from.extend_from_slice(&self.histories.from);
@@ -106,6 +106,7 @@ impl Sources {
 
 fn add_memory(
     found: &mut Evidence,
+    state: &State,
     path: &Path,
     signer: &SignerId,
     with_heights: bool,
@@ -114,7 +115,7 @@ fn add_memory(
     let memory = KeyMemory::read(&RealDisk, path).map_err(|error| wrong(error.to_string()))?;
     for (key, known) in memory.0 {
         let from = || format!("the memory of {signer}");
-        if known.is_stopped {
+        if known.stops(state.cluster(), state.key(key).map_or(0, |record| record.version)) {
             found.push(FloorSource::Stopped { key, signer: signer.clone() }, from());
         }
         if let Some(approved) = known.approved.filter(|_| with_heights) {

@@ -5,7 +5,7 @@
 use crate::config::{KeyConfig, LiveVotes, NodeConfig, OnForeign, WitnessConfig};
 use crate::health::ChainHealth;
 use crate::sign::LeasedSigner;
-use interlock_client::GetKeyError;
+use interlock_client::{GetKeyError, unix_seconds};
 use interlock_core::NodeName;
 use interlock_core::cometbft::{Content, Timestamp};
 use interlock_messages::BftMessage;
@@ -16,7 +16,7 @@ use interlock_witness::{CatchUpTurns, Node, Notes, Start, Subject, is_routine};
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -119,7 +119,7 @@ impl Witness {
     /// The key may have been unfrozen a moment ago. So a key that looks stopped passes only if it could begin.
     pub(super) async fn start(&self, height: u64) -> Start {
         self.note_approved();
-        self.note_quietly(|notes| notes.add_request(height));
+        self.note_quietly(|notes| notes.add_request(height, unix_seconds(SystemTime::now())));
         let is_stopped = self.signer.view.borrow().as_ref().is_some_and(|view| !view.active);
 
         // A hold ends automatically, so a node may repeat its request.

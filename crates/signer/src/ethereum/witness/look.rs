@@ -5,10 +5,9 @@
 
 use super::beacon::{Beacon, PublicKeys};
 use super::{Witness, ended_epoch};
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::future::join_all;
 use interlock_client::unix_seconds;
-use interlock_core::KeyId;
+use interlock_core::{KeyId, PublicKey};
 use interlock_gate::Key;
 use interlock_host::Mutex;
 use interlock_messages::ethereum::{EthereumEpoch, Network};
@@ -16,16 +15,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 /// A validator client gives up after 3 s.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// A look waits this long for each node, because only the slowest one may have seen a copy.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
-/// A node that has missed a look is no longer awaited for this time, if another one answers. Otherwise, each key that
-/// starts would lose a duty.
-const HUNG_FOR: Duration = Duration::from_mins(10);
-/// The wait for such a node, and for the time of slot 0. A request can wait for two looks.
+/// The next request of a key can come an epoch after a late answer. Until then, the look is repeated after this pause.
+const REPEAT_AFTER: Duration = Duration::from_secs(10);
+/// More than two epochs of mainnet.
+const LATE_ANSWER_LASTS: Duration = Duration::from_mins(15);
+/// The wait for a node that missed the last look, and for the time of slot 0. A request can wait for two looks.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const QUESTIONS_MAX: usize = 5_000;
 
@@ -36,12 +36,21 @@ pub(super) struct Question {
     answer: oneshot::Sender<bool>,
 }
 
+/// A result that came too late for its request.
+#[derive(Debug)]
+struct LateAnswer {
+    public_key: PublicKey,
+    /// Of the key's record. After a change by an operator, the answer counts no more.
+    version: u64,
+    has_answer: bool,
+    until: Instant,
+}
+
 #[derive(Debug)]
 pub(super) struct Looks {
     questions: mpsc::Sender<Question>,
-    /// The results that came too late for their request, each with the version of the key's record. The next request
-    /// gets one only if no operator has changed the key since.
-    late_answers: Mutex<BTreeMap<KeyId, (u64, bool)>>,
+    /// For the next request of each key.
+    late_answers: Mutex<BTreeMap<KeyId, LateAnswer>>,
 }
 
 impl Looks {
@@ -61,8 +70,15 @@ impl Looks {
     }
 
     fn take_late_answer(&self, key: KeyId, version: u64) -> Option<bool> {
-        let (asked_version, has_answer) = self.late_answers.lock().remove(&key)?;
-        (asked_version == version).then_some(has_answer)
+        let late = self.late_answers.lock().remove(&key)?;
+        (late.version == version).then_some(late.has_answer)
+    }
+
+    /// The keys whose sightings must stay up to date. An answer for which that has ended is forgotten.
+    fn late_keys(&self, now: Instant) -> PublicKeys {
+        let mut answers = self.late_answers.lock();
+        answers.retain(|_, late| now < late.until);
+        answers.iter().map(|(key, late)| (*key, late.public_key.clone())).collect()
     }
 }
 
@@ -74,52 +90,54 @@ pub(super) async fn run(
     mut timed_network: watch::Receiver<Option<Network>>,
 ) {
     let mut batch = Vec::new();
-    let mut hung_until = BTreeMap::new();
-    while questions.recv_many(&mut batch, QUESTIONS_MAX).await > 0 {
-        let keys = batch.iter().map(|it| (it.key.id(), it.key.public_key().to_core())).collect();
+    let mut hung = BTreeSet::new();
+    while timeout(REPEAT_AFTER, questions.recv_many(&mut batch, QUESTIONS_MAX)).await != Ok(0) {
+        let mut keys = witness.looks.late_keys(Instant::now());
+        keys.extend(batch.iter().map(|it| (it.key.id(), it.key.public_key().to_core())));
+        if keys.is_empty() {
+            continue;
+        }
+
         let network = timeout(SHORT_TIMEOUT, timed_network.wait_for(Option::is_some));
         let network = network.await.ok().and_then(|it| it.ok()?.clone());
-
         let mut has_answer = false;
         if let Some(network) = network {
-            has_answer = look_at_all(&witness, &network, &mut nodes, &keys, &mut hung_until).await;
+            has_answer = look_at_all(&witness, &network, &mut nodes, &keys, &mut hung).await;
         }
-        for question in batch.drain(..) {
-            if question.answer.send(has_answer).is_err() {
-                witness.looks.late_answers.lock().insert(question.key.id(), (question.version, has_answer));
+
+        for Question { key, version, answer } in batch.drain(..) {
+            if answer.send(has_answer).is_err() {
+                let (public_key, until) = (key.public_key().to_core(), Instant::now() + LATE_ANSWER_LASTS);
+                let late = LateAnswer { public_key, version, has_answer, until };
+                witness.looks.late_answers.lock().insert(key.id(), late);
             }
         }
     }
 }
 
-/// Returns whether a sound node has answered. `hung_until` has nodes by their number.
+/// Returns whether a sound node has answered. `hung` has the numbers of the nodes that missed the last look.
 async fn look_at_all(
     witness: &Witness,
     network: &Network,
     nodes: &mut [Beacon],
     keys: &PublicKeys,
-    hung_until: &mut BTreeMap<usize, Instant>,
+    hung: &mut BTreeSet<usize>,
 ) -> bool {
-    let began = Instant::now();
-    hung_until.retain(|_, until| began < *until);
-    let mut open: BTreeSet<usize> = (1..=nodes.len()).collect();
-    let look_at = |(node, number)| look(witness, network, node, number, keys).map(move |it| (number, it));
-    let mut looks: FuturesUnordered<_> = nodes.iter_mut().zip(1..).map(look_at).collect();
-
-    let mut has_answer = false;
-    loop {
-        let are_hung = open.iter().all(|number| hung_until.contains_key(number));
-        let limit = if has_answer && are_hung { SHORT_TIMEOUT } else { LOOK_TIMEOUT };
-        let Ok(Some((number, is_answer))) = timeout_at(began + limit, looks.next()).await else { break };
-        open.remove(&number);
-        hung_until.remove(&number);
-        has_answer |= is_answer;
+    let mut looks = Vec::new();
+    for (node, number) in nodes.iter_mut().zip(1..) {
+        let has_hung = hung.contains(&number);
+        looks.push(async move {
+            // Otherwise, each key that starts would lose a duty while one node hangs.
+            if has_hung {
+                let _any_answer = timeout(SHORT_TIMEOUT, node.genesis_time(network)).await.ok()?;
+            }
+            timeout(LOOK_TIMEOUT, look(witness, network, node, number, keys)).await.ok()
+        });
     }
 
-    for number in open {
-        hung_until.entry(number).or_insert(began + HUNG_FOR);
-    }
-    has_answer
+    let results = join_all(looks).await;
+    *hung = (1..).zip(&results).filter(|(_, result)| result.is_none()).map(|(number, _)| number).collect();
+    results.contains(&Some(true))
 }
 
 /// Returns whether the node is sound, and has answered about the previous epoch. The round of each epoch logs errors.
@@ -152,12 +170,19 @@ async fn look(
 mod tests {
     use super::*;
 
-    /// Bug: a look for the frozen key let it begin after the unfreeze, beside a copy that had started since.
+    /// Bugs: a look for the frozen key let it begin after the unfreeze, beside a copy that had started since. So did a
+    /// look of an earlier epoch.
     #[test]
-    fn a_late_answer_serves_one_request_and_none_after_a_change_of_the_key() {
+    fn a_late_answer_serves_one_request_while_its_key_is_unchanged_and_still_looked_for() {
         let (looks, key) = (Looks::new().0, KeyId([1; 32]));
-        for (version, expected) in [(2, Some(true)), (3, None)] {
-            looks.late_answers.lock().insert(key, (2, true));
+        let (now, until) = (Instant::now(), Instant::now() + LATE_ANSWER_LASTS);
+        for (version, at, expected) in [(2, now, Some(true)), (3, now, None), (2, until, None)] {
+            let public_key = PublicKey::new(&[1; 48]).unwrap();
+            looks
+                .late_answers
+                .lock()
+                .insert(key, LateAnswer { public_key, version: 2, has_answer: true, until });
+            assert_eq!(looks.late_keys(at).contains_key(&key), at < until);
             assert_eq!(looks.take_late_answer(key, version), expected);
             assert_eq!(looks.take_late_answer(key, 2), None);
         }
