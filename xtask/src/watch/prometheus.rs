@@ -14,14 +14,13 @@ use super::mentions::{Query, alert_tests, queries};
 use crate::guard::{require, wait};
 use crate::{Outcome, workspace_root};
 
-/// Queries without a result here. Every key has its own series, there is no Ethereum signer, and no signer has an
-/// `rpc_address`.
-const MAY_BE_EMPTY: [&str; 4] = [
+/// Queries without a result here. Every key has its own series, there is no Ethereum signer, and the chain jails no
+/// validator.
+const MAY_BE_EMPTY: [&str; 3] = [
     "min by (key) (interlock_key_blocks_to_jail{cluster=\"$cluster\"} / \
      interlock_key_blocks_allowed{cluster=\"$cluster\"})",
     "max(interlock_keys_unlisted_height_max{cluster=\"$cluster\"})",
     "count by (version) (process_release{cluster=\"$cluster\"})",
-    "max by (key) (interlock_key_chain_height{cluster=\"$cluster\"})",
 ];
 
 /// The label of all targets. The dashboard has a variable for it.

@@ -46,7 +46,7 @@ impl World {
         let rpc = config.rpc.insert(Rpc::new(CHAIN_ID, &key.verifying_key(), 4)).clone();
         let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))?;
         let witness = format!(
-            "[key.witness]\nrpc_addresses = [\"http://{}\"]\non_foreign = \"freeze\"\n",
+            "rpc_address = \"http://{0}\"\n[key.witness]\nrpc_addresses = [\"http://{0}\"]\non_foreign = \"freeze\"\n",
             listener.local_addr()?
         );
         runtime.spawn(rpc.serve(listener));
