@@ -7,7 +7,7 @@ import { join } from "node:path";
 
 /** A condition that takes this long never becomes true. */
 const DEADLINE_MS = 20000;
-const KEY_CODES = { Tab: 9, Enter: 13, " ": 32 };
+const KEY_CODES = { Tab: 9, Enter: 13, " ": 32, End: 35 };
 
 export class Browser {
   /** Exceptions of the page, and what its security policy blocked. */

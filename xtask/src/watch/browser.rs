@@ -64,6 +64,14 @@ pub(super) fn operate(browser: &Path, world: &mut World, keep: Option<&Path>) ->
     Ok(())
 }
 
+/// Opens a monthly report at several widths.
+pub(super) fn read_report(browser: &Path, report: &Path) -> Outcome<()> {
+    if !Command::new("node").arg(file("xtask/page/report.js")).args([browser, report]).status()?.success() {
+        return Err("a test of the report failed: see above".into());
+    }
+    Ok(())
+}
+
 /// The page after its script has run. If the page's security policy blocked anything, that is an error.
 fn dump(browser: &Path, directory: &Path, url: &str) -> Outcome<String> {
     run(browser, directory, &["--dump-dom".to_owned()], url)

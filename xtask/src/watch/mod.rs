@@ -1,6 +1,6 @@
 //! `cargo xtask watch-test`: tests the monitoring of a real cluster. A lease moves in the cluster. Then a real
 //! Prometheus, which scrapes the cluster, answers every query of the dashboard and of the alerts. A real browser opens
-//! the status pages of a leader and of a follower.
+//! the status pages of a leader and of a follower, and the monthly report.
 //!
 //! The modules are the cluster (`world`), Prometheus (`prometheus`), the browser (`browser`), and checks without
 //! programs (`mentions`: alerts, pages and metrics must match). If this machine lacks a program, the output names it.
@@ -14,13 +14,19 @@ mod world;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use interlock_testkit::program::{self, Profile};
+use interlock_testkit::wait::{Seen, wait_until};
 
+use crate::packages::run_command;
 use crate::{Outcome, workspace_root};
 pub(crate) use prometheus::Prometheus;
 use world::World;
 pub(crate) use world::write_key_file;
+
+/// Witnesses record their blocks every 30 s.
+const RECORDED_WITHIN: Duration = Duration::from_secs(120);
 
 /// Returns what could not be tested here, if anything. `keep` is the directory for screenshots.
 pub(crate) fn run(keep: Option<&Path>) -> Outcome<Option<String>> {
@@ -85,9 +91,28 @@ fn try_all(
         browser::look(browser, directory, &mut world, keep)?;
         if is_there("node") {
             browser::operate(browser, &mut world, keep)?;
+            let report = directory.join("report.html");
+            std::fs::write(&report, monthly_report(interlock, directory)?)?;
+            browser::read_report(browser, &report)?;
         }
     }
     world.must_run()
+}
+
+/// The command fails, because this month has not ended. The report says so too.
+fn monthly_report(interlock: &Path, scratch: &Path) -> Outcome<String> {
+    let month = String::from_utf8(run_command(Command::new("date").args(["-u", "+%Y-%m"]))?.stdout)?;
+    let mut command = Command::new(interlock);
+    command
+        .args(["audit", "report", "--key", "val", "--format", "html", "--month", month.trim()])
+        .current_dir(scratch);
+    Ok(wait_until("blocks in the report", RECORDED_WITHIN, || match command.output() {
+        Ok(ended) => match String::from_utf8(ended.stdout) {
+            Ok(page) if page.contains(" %: ") => Seen::Done(page),
+            _ => Seen::Pending(String::from_utf8_lossy(&ended.stderr).into_owned()),
+        },
+        Err(error) => Seen::Hopeless(error.to_string()),
+    })?)
 }
 
 fn is_there(program: &str) -> bool {

@@ -1,20 +1,14 @@
 //! `cargo xtask pictures`: the pictures of the manual, each from a real run.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use interlock_testkit::program::{self, Profile};
-use interlock_testkit::wait::{Seen, wait_until};
 
 use super::world::World;
-use super::{browser, recording};
+use super::{browser, monthly_report, recording};
 use crate::packages::run_command;
 use crate::{Missing, Outcome, workspace_root};
-
-/// Witnesses record their blocks every 30 s.
-const RECORDED_WITHIN: Duration = Duration::from_secs(120);
 
 pub(crate) fn run() -> Outcome<()> {
     let browser = browser::find().ok_or(Missing("chromium".to_owned()))?;
@@ -54,20 +48,4 @@ pub(crate) fn run() -> Outcome<()> {
     run_command(Command::new(&interlock).args(options.split(' ')).current_dir(&scratch))?;
     take("chaos-report", "1200,900", &file_url("chaos/report.html"))?;
     Ok(())
-}
-
-/// The command fails, because this month has not ended. The report says so too.
-fn monthly_report(interlock: &Path, scratch: &Path) -> Outcome<String> {
-    let month = String::from_utf8(run_command(Command::new("date").args(["-u", "+%Y-%m"]))?.stdout)?;
-    let mut command = Command::new(interlock);
-    command
-        .args(["audit", "report", "--key", "val", "--format", "html", "--month", month.trim()])
-        .current_dir(scratch);
-    Ok(wait_until("blocks in the report", RECORDED_WITHIN, || match command.output() {
-        Ok(ended) => match String::from_utf8(ended.stdout) {
-            Ok(page) if page.contains(" %: ") => Seen::Done(page),
-            _ => Seen::Pending(String::from_utf8_lossy(&ended.stderr).into_owned()),
-        },
-        Err(error) => Seen::Hopeless(error.to_string()),
-    })?)
 }
