@@ -112,3 +112,16 @@ proptest! {
         prop_assert!(cluster.signs(SAVED + 251));
     }
 }
+
+#[test]
+fn a_remembered_stop_leaves_the_reason_of_a_freeze_that_the_backup_has() {
+    let add = cometbft("val", "a");
+    let key = add.key;
+    let expected_version = state(std::slice::from_ref(&add)).key(key).unwrap().version;
+    let action = Action::Freeze { expected_version, reason: "moved".parse().unwrap(), note: None };
+    let saved = state(&[add, Command { cluster: OLD, key, action }]);
+
+    let skip = FloorSource::Skip { key: "val".parse().unwrap() };
+    let sources = [skip, FloorSource::Stopped { key, signer: "beta".parse().unwrap() }];
+    assert_eq!(floors::floors(&saved, &sources).unwrap()[0].stopped_by, None);
+}
