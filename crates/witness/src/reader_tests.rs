@@ -200,6 +200,12 @@ fn a_chain_that_stands_still_gives_its_voting_power_but_no_new_block() {
 }
 
 #[test]
+fn a_failed_question_is_not_repeated_after_its_time() {
+    let chain = Chain { signed: BTreeSet::new(), turns: vec![Turn::Fails, Turn::Behind(0)] };
+    chain.read(async |reader| reader.waiting(Duration::ZERO).newest_block().await).unwrap_err();
+}
+
+#[test]
 fn a_search_reads_sixteen_blocks_at_each_end_that_the_node_keeps() {
     for (signed, earliest_height, is_found) in [
         (5, 0, false),
