@@ -82,9 +82,14 @@ impl ChainReader {
         Self { patience: Patience { for_errors: wait, for_blocks: wait, ..self.patience }, ..self }
     }
 
-    /// The highest block in several answers of nodes that have caught up. It can still be old.
+    /// The newest block of one node that has caught up. It can be old.
+    pub async fn any_block(&self) -> Result<NewestBlock, String> {
+        self.repeat(|| self.node.newest_block()).await
+    }
+
+    /// The highest block in several answers. It can still be old.
     pub async fn newest_block(&self) -> Result<NewestBlock, String> {
-        let first = self.repeat(|| self.node.newest_block()).await?;
+        let first = self.any_block().await?;
         let ask = |_| timeout(FURTHER_TIMEOUT, self.node.newest_block());
         let further = join_all((0..FURTHER_QUESTIONS).map(ask)).await.into_iter().flatten().flatten();
         Ok(further.fold(first, |best, other| std::cmp::max_by_key(best, other, |block| block.head.height)))
@@ -97,7 +102,7 @@ impl ChainReader {
         let mut newest = self.newest_block().await?;
         while newest.head.height < height && Instant::now() < deadline {
             sleep(self.patience.pause).await;
-            newest = self.repeat(|| self.node.newest_block()).await?;
+            newest = self.any_block().await?;
         }
         Ok(newest)
     }
@@ -118,7 +123,7 @@ impl ChainReader {
     }
 
     /// Waits for [`QUIET_BLOCKS`] new blocks without a vote of the key, and returns their heights. `before` is from
-    /// [`Self::newest_block`].
+    /// [`Self::any_block`], because the times of the blocks decide.
     pub async fn check_stopped(
         &self,
         key: &Subject,

@@ -107,7 +107,7 @@ proptest! {
         let after = (STOP + 1..STOP + 1_000).filter(|_| still_signs);
         let chain = Chain { signed: before.into_iter().chain(after).collect(), turns };
         let checked = chain.read(async |reader| {
-            let before = reader.newest_block().await?;
+            let before = reader.any_block().await?;
             reader.check_stopped(&subject(), &before).await
         });
 

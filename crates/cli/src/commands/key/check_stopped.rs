@@ -77,7 +77,7 @@ impl StoppedView {
 pub(crate) async fn wait_for_stop(url: &str, key: &PublicKey, wait_s: u64) -> Result<StoppedView, CliError> {
     let unclear = |problem: String| CliError::ChainHead { url: url.to_owned(), problem };
     let node = ChainReader::new(url).map_err(unclear)?.waiting(Duration::from_secs(wait_s));
-    let before = node.newest_block().await.map_err(unclear)?;
+    let before = node.any_block().await.map_err(unclear)?;
     let Head { chain_id, height } = before.head.clone();
     let subject = subject("the validator", &chain_id, key.as_bytes())?;
     output::note(&format!("{chain_id} is at height {height}; waiting for new blocks"));

@@ -103,7 +103,8 @@ pub(super) fn decide(wait_epochs: Option<u64>, history: History, sight: &Sight) 
 mod tests {
     use super::super::streaks::{Liveness, Streaks};
     use super::*;
-    use interlock_core::KeyId;
+    use interlock_core::ethereum::{AttestationMark, BlockMark};
+    use interlock_core::{Digest, KeyId};
 
     const KEY: KeyId = KeyId([1; 32]);
     /// The key starts after this epoch, in which another signer has attested.
@@ -158,6 +159,19 @@ mod tests {
                 let began = begin(wait_epochs, history, [live, failed, hung]);
                 assert_eq!(Some(began), expected, "{wait_epochs:?} {history:?} {live:b} {failed:b} {hung:b}");
             }
+        }
+    }
+
+    /// Only an approval has a signing root.
+    #[test]
+    fn an_import_counts_as_approved_only_up_to_the_end_of_the_old_cluster() {
+        let network = Network::named("mainnet").unwrap();
+        let block = Some(BlockMark { slot: 5 * 32, signing_root: Some(Digest([1; 32])) });
+        let attestation = Some(AttestationMark { source_epoch: 8, target_epoch: 9, signing_root: None });
+
+        for (old_cluster_epoch, approved) in [(None, 5), (Some(7), 7), (Some(12), 9)] {
+            let history = History::of(&EthereumRecord { block, attestation }, &network, old_cluster_epoch);
+            assert_eq!(history, History { approved_epoch: Some(approved), stated_epoch: Some(9) });
         }
     }
 
