@@ -143,10 +143,15 @@ async fn purged_segments_are_removed_and_the_rest_opens() {
     log.purge(log_id(95)).await.unwrap();
     let written = contents(&mut log).await.unwrap();
     drop(log);
-    let after = disk.list(Path::new("/log")).unwrap().len();
-    assert!(after < before && after <= 2, "{before} segments before, {after} after");
+    let after = disk.list(Path::new("/log")).unwrap();
+    assert!(after.len() < before, "{before} segments before, {after:?} after");
     let mut log = open_log(&disk, &options).unwrap();
     assert_eq!(contents(&mut log).await.unwrap(), written);
+    drop(log);
+
+    // The number of segments depends on how often the writer was idle. But the oldest one must have an entry.
+    let remove_oldest = |disk: &SimDisk| disk.remove(&Path::new("/log").join(&after[0])).unwrap();
+    assert_ne!(opened_after(&disk, remove_oldest, |_| ()).await, Ok(written));
 }
 
 /// Bug: a follower that was behind the purged part got the rest of the log as if it continued its own entries.
