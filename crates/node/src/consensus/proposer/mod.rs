@@ -3,7 +3,8 @@
 //!
 //! Invariants: `NotCommitted` is returned only in two cases. Either the error variant of openraft says that the entry
 //! was never appended, or the command was never sent to openraft. A command takes an identity lease from its holder
-//! only if the leader of this term has admitted it ([`IdentityLeases`]).
+//! only if the leader of this term has admitted it ([`IdentityLeases`]). The log has the commands of the queue in the
+//! order of the queue.
 
 pub(crate) mod applied_log;
 mod first_rules;
@@ -29,14 +30,13 @@ use interlock_core::identity::Move;
 use interlock_core::{Action, Command, Reason, Verdict};
 use interlock_proto::RequestId;
 use interlock_store::{Batch, LeaderId, Raft, StateHandle, TypeConfig};
-use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
-use openraft::raft::ClientWriteResponse;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 /// Commands that may wait. If the queue is full, new ones are rejected immediately.
@@ -246,7 +246,7 @@ impl Proposer {
         tokio::spawn(async move {
             while !waiting.is_empty() {
                 let rest = waiting.split_off(waiting.len().min(BATCH_COMMANDS_MAX));
-                send_all(appender.clone(), std::mem::replace(&mut waiting, rest), &mut None).await;
+                send_all(appender.clone(), std::mem::replace(&mut waiting, rest), None).await;
             }
         });
     }
@@ -265,9 +265,16 @@ fn check_understood(command: &Command) -> Result<(), ProposeError> {
 /// Limits how many batches are open at the same time.
 struct Slots {
     /// Freed when the batch is on this node's disk, or has its result.
-    unsynced: Option<OwnedSemaphorePermit>,
+    unsynced: OwnedSemaphorePermit,
     /// Freed when the batch has its result.
-    _in_flight: OwnedSemaphorePermit,
+    in_flight: OwnedSemaphorePermit,
+}
+
+/// What later batches of the queue wait for.
+struct Ahead {
+    /// Dropped when openraft has the batch.
+    turn: oneshot::Sender<()>,
+    unsynced: OwnedSemaphorePermit,
 }
 
 /// Combines waiting commands into batches, and sends each batch as soon as it has its slots.
@@ -280,6 +287,7 @@ async fn run(
     let unsynced = Arc::new(Semaphore::new(BATCHES_UNSYNCED_MAX));
     let patience = Duration::from_millis(appender.raft.config().election_timeout_max);
     let mut batch = Vec::new();
+    let (_, mut last_turn) = oneshot::channel();
     loop {
         let mut free = pin!(free_slots(&in_flight, &unsynced));
         let slots = match tokio::time::timeout(patience, &mut free).await {
@@ -292,17 +300,27 @@ async fn run(
         }
         leadership.wait_for_takeover().await;
         batch.retain(|item: &Waiting| item.answer.is_awaited());
-        if !batch.is_empty() {
-            batch.iter_mut().for_each(|item| item.answer.taken());
-            tokio::spawn(send(appender.clone(), std::mem::take(&mut batch), slots));
+        if batch.is_empty() {
+            continue;
         }
+        batch.iter_mut().for_each(|item| item.answer.taken());
+
+        // Tasks run in any order, so each one waits for the turn of the one before it to end.
+        let (turn, ended) = oneshot::channel();
+        let turn_before = std::mem::replace(&mut last_turn, ended);
+        let (appender, waiting) = (appender.clone(), std::mem::take(&mut batch));
+        tokio::spawn(async move {
+            let _ended = turn_before.await;
+            send_all(appender, waiting, Some(Ahead { turn, unsynced: slots.unsynced })).await;
+            drop(slots.in_flight);
+        });
     }
 }
 
 async fn free_slots(in_flight: &Arc<Semaphore>, unsynced: &Arc<Semaphore>) -> Option<Slots> {
     let in_flight = Arc::clone(in_flight).acquire_owned().await.ok()?;
     let unsynced = Arc::clone(unsynced).acquire_owned().await.ok()?;
-    Some(Slots { unsynced: Some(unsynced), _in_flight: in_flight })
+    Some(Slots { unsynced, in_flight })
 }
 
 /// Rejects waiting commands until a slot is free. Call this if no open batch got a result for a whole election timeout:
@@ -328,17 +346,8 @@ async fn reject_until_free(
     }
 }
 
-async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
-    send_all(appender, waiting, &mut slots.unsynced).await;
-}
-
-/// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
-/// commands need more than one batch, the last batch frees it.
-async fn send_all(
-    appender: Appender,
-    mut waiting: Vec<Waiting>,
-    unsynced: &mut Option<OwnedSemaphorePermit>,
-) {
+/// Appends the commands and answers their callers. If they need more than one batch, the last one frees `ahead`.
+async fn send_all(appender: Appender, mut waiting: Vec<Waiting>, mut ahead: Option<Ahead>) {
     if let Err(error) = appender.ensure_first_rules().await {
         return answer_all(waiting.into_iter().map(|item| item.answer).collect(), Err(error));
     }
@@ -363,13 +372,14 @@ async fn send_all(
         let in_term = leader.filter(|_| these.iter().any(|item| item.moved.is_some()));
         let outcome = match batch {
             Ok(batch) => {
-                let held = if sent.is_empty() { unsynced.take() } else { None };
-                let mut writing = pin!(write(&raft, batch.clone(), in_term));
+                let (turn, unsynced) =
+                    ahead.take_if(|_| sent.is_empty()).map(|it| (it.turn, it.unsynced)).unzip();
+                let mut writing = pin!(write_in_turn(&raft, batch.clone(), in_term, turn));
                 let written = tokio::select! {
                     biased;
                     written = &mut writing => written,
                     () = batch.on_disk() => {
-                        drop(held);
+                        drop(unsynced);
                         writing.await
                     }
                 };
@@ -413,16 +423,35 @@ fn settle_all(identity: &IdentityLeases, sent: &[SentCommand], outcome: &Result<
 }
 
 async fn write(raft: &Raft, batch: Batch, in_term: Option<LeaderId>) -> Result<Vec<Verdict>, ProposeError> {
+    write_in_turn(raft, batch, in_term, None).await
+}
+
+/// With `in_term`, appends the batch only if this node still leads in that term.
+async fn write_in_turn(
+    raft: &Raft,
+    batch: Batch,
+    in_term: Option<LeaderId>,
+    turn: Option<oneshot::Sender<()>>,
+) -> Result<Vec<Verdict>, ProposeError> {
     wait_for_quorum(raft).await;
-    let written = match in_term {
-        Some(leader) => write_in_term(raft, batch, leader).await,
-        None => raft.client_write(batch).await,
+
+    let (responder, completed) = ProgressResponder::complete_only();
+    let mut request = raft.write(batch).responder(responder);
+    if let Some(leader) = in_term {
+        request = request.with_leader(leader);
+    }
+    let written = async {
+        request.await?;
+        drop(turn);
+        completed.await.map_err(|_| Fatal::<TypeConfig>::Stopped)
     };
-    match written {
-        Ok(response) => Ok(response.data.0),
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
+
+    match written.await {
+        Ok(Ok(response)) => Ok(response.data.0),
+        Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
             Err(ProposeError::NotCommitted { leader: forward.leader_id, message: not_leader_text(&forward) })
         }
+        Ok(Err(error)) => Err(ProposeError::Unknown(error.to_string())),
         Err(error) => Err(ProposeError::Unknown(error.to_string())),
     }
 }
@@ -439,18 +468,6 @@ fn not_leader_text(forward: &ForwardToLeader<TypeConfig>) -> String {
         }
         (None, _) => "no leader is known".to_owned(),
     }
-}
-
-/// Appends a batch, if this node still leads in the same term at that moment.
-async fn write_in_term(
-    raft: &Raft,
-    batch: Batch,
-    leader: LeaderId,
-) -> Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {
-    let (responder, completed) = ProgressResponder::complete_only();
-    raft.write(batch).with_leader(leader).responder(responder).await.map_err(RaftError::Fatal)?;
-    let outcome = completed.await.map_err(|_| RaftError::Fatal(Fatal::Stopped))?;
-    outcome.map_err(RaftError::APIError)
 }
 
 /// Sends each caller its result. If a caller has stopped waiting, its channel is closed. That is not an error.

@@ -127,6 +127,38 @@ async fn a_proposal_does_not_wait_for_the_answers_to_earlier_ones() {
     node.shutdown().await;
 }
 
+/// Bug: each batch had a task of its own, and a later one could run first. A signer that asked for a prevote and its
+/// precommit in one call was then denied the prevote.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_of_several_batches_are_applied_in_the_order_of_the_queue() {
+    let (mut nodes, _files) = nodes(1).await;
+    let node = nodes.remove(0);
+    let raft = node.raft.clone();
+    leadership(&raft).await;
+    eventually("the first rules", async || first_rules_of(&raft).await).await;
+    let state = state_of(&raft).await;
+    let mut applied = state.subscribe();
+    let proposer =
+        Proposer::start(raft.clone(), Leadership::new(raft), state, Arc::default(), Arc::default(), None);
+
+    let numbered = |number: usize| {
+        let mut key = [0; 32];
+        key[..8].copy_from_slice(&(number as u64).to_be_bytes());
+        Command { key: KeyId(key), ..denied(ClusterId([1; 16])) }
+    };
+    let commands: Vec<Command> = (0..BATCH_COMMANDS_MAX * BATCHES_UNSYNCED_MAX).map(numbered).collect();
+    for _ in 0..3 {
+        proposer.propose_each(commands.clone()).await;
+
+        let mut in_log = Vec::new();
+        while in_log.len() < commands.len() {
+            in_log.extend(applied.recv().await.unwrap().batch.commands().iter().map(|command| command.key));
+        }
+        assert!(in_log.is_sorted(), "a batch has overtaken another");
+    }
+    node.shutdown().await;
+}
+
 /// A leader whose only slot is taken by a batch that never gets a result.
 struct Stuck {
     node: crate::RunningNode,
