@@ -16,8 +16,6 @@ mod sessions;
 #[cfg(test)]
 mod test_nodes;
 #[cfg(test)]
-mod test_records;
-#[cfg(test)]
 mod test_services;
 mod web;
 

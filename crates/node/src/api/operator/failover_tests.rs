@@ -1,8 +1,12 @@
 //! Tests which failovers are answered from the record, before any drain starts.
 
 use super::*;
-use crate::test_records::record;
-use interlock_core::{Reason, Rule};
+use crate::placement::testing::{self, holder};
+use interlock_core::{Epoch, KeyRecord, KeyState, Reason, Rule};
+
+fn record(state: KeyState) -> KeyRecord {
+    KeyRecord { state, epoch: Epoch(5), ..testing::record(Some(holder("beta", 1)), None) }
+}
 
 fn request(to: Option<&str>, expected_epoch: Option<u64>) -> v1::FailoverRequest {
     v1::FailoverRequest {
