@@ -1,6 +1,7 @@
 //! Statements of operators that are not positions of a chain: they are converted to positions, or refused.
 
 use super::*;
+use interlock_client::memory::Remembered;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::{Claim, ClusterId, LogPosition, Policy, PublicKey, Verdict};
 
@@ -70,5 +71,24 @@ fn a_clock_that_equals_the_backup_or_has_no_backup_to_compare_is_used() {
             is_typed: false,
         };
         assert_eq!(found.sources, [expected]);
+    }
+}
+
+/// Bug: a replaced host remembered a freeze that had ended before the backup, and the key was frozen again.
+#[tokio::test]
+async fn a_remembered_stop_counts_unless_the_backup_is_newer() {
+    let state = state(&["mainnet"]);
+    let (key, record) = state.keys().next().unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let memories = vec![("alpha".parse().unwrap(), directory.path().to_owned())];
+    let sources = Sources { memories, ..Sources::default() };
+
+    for (version, stops) in [(record.version - 1, false), (record.version + 1, true)] {
+        let stop =
+            Remembered { cluster: state.cluster(), is_stopped: true, version: Some(version), approved: None };
+        KeyMemory([(key, stop)].into()).write(&RealDisk, directory.path()).unwrap();
+
+        let found = sources.gather(&state, None).await.unwrap();
+        assert_eq!(matches!(found.sources[..], [FloorSource::Stopped { .. }]), stops, "{found:?}");
     }
 }

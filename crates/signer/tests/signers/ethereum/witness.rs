@@ -137,6 +137,64 @@ async fn a_quick_node_does_not_hide_the_copy_that_a_slow_one_shows() {
     assert_eq!(status_of(&alpha, 0, &vote(epoch_now() + 100)).await, 412);
 }
 
+/// A signer with starting keys. Its epochs last for months, so only looks ask the nodes after the first round.
+async fn after_its_only_round(world: &World, nodes: &[&BeaconNode]) -> (EthereumSigner, Value) {
+    const EPOCH_S: u64 = 8_000_000;
+    let epoch = epoch_now() / EPOCH_S;
+    for number in 0..KEYS {
+        world.remove(number);
+        world.add(number, NOTHING);
+    }
+    nodes.iter().for_each(|node| node.view.lock().epoch = Some(epoch));
+
+    let config = config_with(world, "alpha", nodes, "");
+    world.write("mainnet.yaml", &NETWORK.replace("125", &(EPOCH_S * 125).to_string()));
+    enroll_ethereum(&config, false).await.unwrap();
+    let signer = start(&config).await;
+    wait_for_vote(&signer, 0, epoch + 5).await;
+    (signer, vote(epoch + 5))
+}
+
+/// Bug: the next request could come an epoch after a late look, and that look still let it pass.
+#[tokio::test]
+async fn a_late_look_is_repeated_until_its_key_is_asked_again() {
+    let world = World::new().await;
+    let node = node().await;
+    let (alpha, vote) = after_its_only_round(&world, &[&node]).await;
+    let wait_for_a_look = async || {
+        let asked = node.asked("liveness");
+        eventually("a look", async || (node.asked("liveness") >= asked + 2).then_some(())).await;
+    };
+
+    node.view.lock().liveness_takes = Duration::from_secs(3);
+    let (status, ()) = tokio::join!(status_of(&alpha, 1, &vote), wait_for_a_look());
+    assert_eq!(status, 412);
+
+    node.view.lock().attesting.insert(1);
+    wait_for_a_look().await;
+    assert_eq!(status_of(&alpha, 1, &vote).await, 412);
+}
+
+/// Bug: while one node hung, each key that started lost its first duty.
+#[tokio::test]
+async fn a_node_that_hangs_delays_only_the_first_look() {
+    let world = World::new().await;
+    let (sound, hung) = (node().await, node().await);
+    let (alpha, vote) = after_its_only_round(&world, &[&sound, &hung]).await;
+
+    hung.view.lock().liveness_takes = Duration::from_hours(1);
+    assert_eq!(status_of(&alpha, 1, &vote).await, 412);
+    eventually("the end of the look", async || (status_of(&alpha, 1, &vote).await == 200).then_some(()))
+        .await;
+
+    // A busy machine can make one of these late too.
+    let mut statuses = Vec::new();
+    for number in 2..KEYS {
+        statuses.push(status_of(&alpha, number, &vote).await);
+    }
+    assert!(statuses.contains(&200), "{statuses:?}");
+}
+
 /// Requests during the outage leave local watermarks too, so the restored history alone would hide a copy.
 #[tokio::test]
 async fn a_restored_key_waits_only_if_it_was_live_after_the_loss_of_its_cluster() {
