@@ -145,3 +145,35 @@ impl State {
         (is_far && may_ask).then_some((holder, height))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Blocks of 800 ms, up to height 100.
+    fn measured() -> Progress {
+        let mut progress = Progress::new(Reached { height: 0, unix_ms: 0 });
+        progress.advance(Reached { height: 0, unix_ms: 0 });
+        progress.advance(Reached { height: 100, unix_ms: 80_000 });
+        progress
+    }
+
+    #[test]
+    fn one_sample_changes_the_block_time_by_an_eighth_at_most() {
+        for (sample_ms, expected_ms) in [(100, 700), (750, 750), (5_000, 900)] {
+            let mut progress = measured();
+            progress.advance(Reached { height: 200, unix_ms: 80_000 + 100 * sample_ms });
+            assert_eq!(progress.block_ms, Some(expected_ms));
+        }
+    }
+
+    #[test]
+    fn the_time_counts_from_an_import_and_its_jump_is_no_sample() {
+        let mut progress = measured();
+        progress.import(Reached { height: 5_000, unix_ms: 90_000 });
+        assert_eq!(progress.height_at(94_000, None), Some(5_010));
+
+        progress.advance(Reached { height: 5_001, unix_ms: 91_000 });
+        assert_eq!(progress.block_ms, Some(800));
+    }
+}
