@@ -237,8 +237,11 @@ impl Beacon {
     /// Fails unless the node has the blocks of this network up to the end of the epoch. A node that is behind calls
     /// validators not live, and their duties missed.
     pub(super) async fn condition(&self, network: &Network, epoch: u64) -> Result<Condition, String> {
-        self.genesis_time(network).await?;
-        let node: Value = self.ask("v1/node/syncing", None).await?;
+        let syncing = self.ask::<Value>("v1/node/syncing", None);
+        let (genesis, node, forks) = tokio::join!(self.genesis_time(network), syncing, self.fork_epochs());
+        genesis?;
+
+        let node = node?;
         let head = number(&node["head_slot"]).ok_or(MALFORMED)?;
         let reached = network.epoch_of(Slot(head.saturating_add(MISSED_SLOTS_MAX)));
         if node["is_syncing"] != false || reached <= EthereumEpoch(epoch) {
@@ -251,7 +254,7 @@ impl Beacon {
         if node["el_offline"] == true {
             return Ok(Condition::Doubtful("it has lost its execution client".to_owned()));
         }
-        let gloas_epoch = match self.fork_epochs().await {
+        let gloas_epoch = match forks {
             Ok(epochs) => epochs.get("GLOAS").copied(),
             Err(error) => return Ok(Condition::Doubtful(error)),
         };
@@ -275,8 +278,22 @@ impl Beacon {
     ) -> Result<(), String> {
         self.validators = Arc::default();
         self.is_sound = false;
-        let condition = self.condition(network, epoch).await?;
 
+        // A request for a signature can wait for this, so the questions go out together.
+        let (condition, validators) =
+            tokio::join!(self.condition(network, epoch), self.find_validators(keys));
+        let condition = condition?;
+        self.validators = Arc::new(validators?);
+        match condition {
+            Condition::Sound { .. } => self.is_sound = true,
+            Condition::Doubtful(reason) => {
+                tracing::warn!("witness: {} can show only a copy or a slashing: {reason}", self.client);
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_validators(&self, keys: &PublicKeys) -> Result<Validators, String> {
         let mut validators = BTreeMap::new();
         let mut keys = keys.iter().peekable();
         while keys.peek().is_some() {
@@ -295,15 +312,7 @@ impl Beacon {
                 validators.insert(*ids.get(&record.pubkey).ok_or(MALFORMED)?, validator);
             }
         }
-
-        self.validators = Arc::new(validators);
-        match condition {
-            Condition::Sound { .. } => self.is_sound = true,
-            Condition::Doubtful(reason) => {
-                tracing::warn!("witness: {} can show only a copy or a slashing: {reason}", self.client);
-            }
-        }
-        Ok(())
+        Ok(validators)
     }
 
     /// Whether each key was live in an epoch that has ended. Call [`Self::read_validators`] first. A doubtful

@@ -25,7 +25,7 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// More than two epochs of mainnet.
 const LATE_ANSWER_LASTS: Duration = Duration::from_mins(15);
-/// The wait for a node that missed the last look, and for the time of slot 0. A request can wait for two looks.
+/// The wait for a node that hangs, and for the time of slot 0. A request can wait for two looks.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 const QUESTIONS_MAX: usize = 5_000;
 
@@ -51,12 +51,14 @@ pub(super) struct Looks {
     questions: mpsc::Sender<Question>,
     /// For the next request of each key.
     late_answers: Mutex<BTreeMap<KeyId, LateAnswer>>,
+    /// The numbers of the nodes that have missed a look, and have answered no look and no round since.
+    hung: Mutex<BTreeSet<usize>>,
 }
 
 impl Looks {
     pub(super) fn new() -> (Self, mpsc::Receiver<Question>) {
         let (sender, receiver) = mpsc::channel(QUESTIONS_MAX);
-        (Self { questions: sender, late_answers: Mutex::default() }, receiver)
+        (Self { questions: sender, late_answers: Mutex::default(), hung: Mutex::default() }, receiver)
     }
 
     /// Adds what the nodes show now to the sightings. Returns whether a sound node has answered.
@@ -67,6 +69,11 @@ impl Looks {
         let ask = async { self.questions.send(question).await.is_ok() && answered.await == Ok(true) };
         let has_answer = timeout(ANSWER_TIMEOUT, ask).await.ok();
         has_answer.or(self.take_late_answer(key.id(), version))
+    }
+
+    /// The next look waits for this node again.
+    pub(super) fn record_answer(&self, number: usize) {
+        self.hung.lock().remove(&number);
     }
 
     fn take_late_answer(&self, key: KeyId, version: u64) -> Option<bool> {
@@ -90,7 +97,6 @@ pub(super) async fn run(
     mut timed_network: watch::Receiver<Option<Network>>,
 ) {
     let mut batch = Vec::new();
-    let mut hung = BTreeSet::new();
     while timeout(REPEAT_AFTER, questions.recv_many(&mut batch, QUESTIONS_MAX)).await != Ok(0) {
         let mut keys = witness.looks.late_keys(Instant::now());
         keys.extend(batch.iter().map(|it| (it.key.id(), it.key.public_key().to_core())));
@@ -102,7 +108,7 @@ pub(super) async fn run(
         let network = network.await.ok().and_then(|it| it.ok()?.clone());
         let mut has_answer = false;
         if let Some(network) = network {
-            has_answer = look_at_all(&witness, &network, &mut nodes, &keys, &mut hung).await;
+            has_answer = look_at_all(&witness, &network, &mut nodes, &keys).await;
         }
 
         for Question { key, version, answer } in batch.drain(..) {
@@ -115,29 +121,24 @@ pub(super) async fn run(
     }
 }
 
-/// Returns whether a sound node has answered. `hung` has the numbers of the nodes that missed the last look.
-async fn look_at_all(
-    witness: &Witness,
-    network: &Network,
-    nodes: &mut [Beacon],
-    keys: &PublicKeys,
-    hung: &mut BTreeSet<usize>,
-) -> bool {
+/// Returns whether a sound node has answered.
+async fn look_at_all(witness: &Witness, network: &Network, nodes: &mut [Beacon], keys: &PublicKeys) -> bool {
     let mut looks = Vec::new();
     for (node, number) in nodes.iter_mut().zip(1..) {
-        let has_hung = hung.contains(&number);
+        // Otherwise, each key that starts would lose a duty while one node hangs.
+        let limit = if witness.looks.hung.lock().contains(&number) { SHORT_TIMEOUT } else { LOOK_TIMEOUT };
         looks.push(async move {
-            // Otherwise, each key that starts would lose a duty while one node hangs.
-            if has_hung {
-                let _any_answer = timeout(SHORT_TIMEOUT, node.genesis_time(network)).await.ok()?;
-            }
-            timeout(LOOK_TIMEOUT, look(witness, network, node, number, keys)).await.ok()
+            let Ok(has_answer) = timeout(limit, look(witness, network, node, number, keys)).await else {
+                if witness.looks.hung.lock().insert(number) {
+                    tracing::warn!("witness: {} is too slow, so keys begin without its answer", node.client);
+                }
+                return false;
+            };
+            witness.looks.record_answer(number);
+            has_answer
         });
     }
-
-    let results = join_all(looks).await;
-    *hung = (1..).zip(&results).filter(|(_, result)| result.is_none()).map(|(number, _)| number).collect();
-    results.contains(&Some(true))
+    join_all(looks).await.contains(&true)
 }
 
 /// Returns whether the node is sound, and has answered about the previous epoch. The round of each epoch logs errors.

@@ -207,6 +207,7 @@ impl Witness {
             node.skipped_epochs = if node.is_sound && liveness.is_ok() { 0 } else { node.skipped_epochs + 1 };
             match liveness {
                 Ok(answer) => {
+                    self.looks.record_answer(number);
                     self.add_sightings(epoch, number, &answer);
                     answers.push(answer);
                     answering += usize::from(node.is_sound);

@@ -48,6 +48,8 @@ pub(super) struct View {
     pub(super) liveness: Option<Value>,
     /// How long each answer about liveness takes.
     pub(super) liveness_takes: Duration,
+    /// How long each other answer takes.
+    pub(super) others_take: Duration,
     /// It calls no validator live.
     pub(super) tracks_nothing: bool,
     /// `None`: the fork has no date.
@@ -71,8 +73,10 @@ impl BeaconNode {
         let view = Arc::new(interlock_host::Mutex::new(view));
         let served = Arc::clone(&view);
         let server = JoinSet::from_iter([async move {
+            let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
-                let _client_has_gone = serve(stream, &served).await;
+                let served = Arc::clone(&served);
+                connections.spawn(async move { serve(stream, &served).await });
             }
         }]);
         Self { url, view, _server: server }
@@ -92,10 +96,8 @@ async fn serve(stream: TcpStream, view: &interlock_host::Mutex<View>) -> std::io
     let mut body = vec![0; length.unwrap_or(0)];
     stream.read_exact(&mut body).await?;
     let path = head.split(' ').nth(1).unwrap_or_default();
-    if path.contains("liveness") {
-        let delay = view.lock().liveness_takes;
-        tokio::time::sleep(delay).await;
-    }
+    let delay = if path.contains("liveness") { view.lock().liveness_takes } else { view.lock().others_take };
+    tokio::time::sleep(delay).await;
     let (status, answer) = match view.lock().answer(path, &serde_json::from_slice(&body).unwrap_or_default())
     {
         Ok(data) => (200, json!({"execution_optimistic": false, "data": data}).to_string()),

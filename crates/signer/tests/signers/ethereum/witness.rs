@@ -99,44 +99,6 @@ async fn by_default_a_key_waits_only_if_it_was_live_without_an_approval() {
     }
 }
 
-/// Bug: a look that took more than a second counted as one without a copy.
-#[tokio::test]
-async fn a_slow_node_is_heard_and_only_a_skip_ends_the_wait_beside_its_copy() {
-    let world = World::new().await;
-    let future = epoch_now() + 100;
-    world.remove(0);
-    world.add(0, attested(epoch_now() - 5));
-    let node = node().await;
-    let alpha = watching(&world, "alpha", &[&node], "").await;
-    wait_for_epochs(&node, 1).await;
-
-    node.view.lock().liveness_takes = std::time::Duration::from_secs(2);
-    let asked = node.asked("syncing");
-    eventually("the next round", async || (node.asked("syncing") > asked).then_some(())).await;
-    node.view.lock().attesting.insert(0);
-    assert_eq!(status_of(&alpha, 0, &vote(future)).await, 412);
-
-    world.guard.skip_wait(id(0));
-    wait_for_vote(&alpha, 0, future).await;
-}
-
-/// Bug: a look ended one second after it began, if any node had answered.
-#[tokio::test]
-async fn a_quick_node_does_not_hide_the_copy_that_a_slow_one_shows() {
-    let world = World::new().await;
-    world.remove(0);
-    world.add(0, attested(epoch_now() - 5));
-    let (quick, slow) = (node().await, node().await);
-    let alpha = watching(&world, "alpha", &[&quick, &slow], "").await;
-    wait_for_epochs(&slow, 1).await;
-
-    slow.view.lock().liveness_takes = std::time::Duration::from_secs(2);
-    let asked = quick.asked("syncing");
-    eventually("the next round", async || (quick.asked("syncing") > asked).then_some(())).await;
-    slow.view.lock().attesting.insert(0);
-    assert_eq!(status_of(&alpha, 0, &vote(epoch_now() + 100)).await, 412);
-}
-
 /// A signer with starting keys. Its epochs last for months, so only looks ask the nodes after the first round.
 async fn after_its_only_round(world: &World, nodes: &[&BeaconNode]) -> (EthereumSigner, Value) {
     const EPOCH_S: u64 = 8_000_000;
@@ -155,7 +117,28 @@ async fn after_its_only_round(world: &World, nodes: &[&BeaconNode]) -> (Ethereum
     (signer, vote(epoch + 5))
 }
 
-/// Bug: the next request could come an epoch after a late look, and that look still let it pass.
+/// Bugs: a look that took more than a second counted as one without a copy. It ended then if any node had answered.
+#[tokio::test]
+async fn a_slow_node_shows_its_copy_and_only_a_skip_ends_that_wait() {
+    let world = World::new().await;
+    let (quick, slow) = (node().await, node().await);
+    let (alpha, vote) = after_its_only_round(&world, &[&quick, &slow]).await;
+
+    slow.view.lock().liveness_takes = Duration::from_secs(2);
+    slow.view.lock().attesting.insert(1);
+    eventually("a refusal that names the node", async || {
+        let (status, refusal) = sign(&alpha, &hex_key(1), &vote).await;
+        assert_ne!(status, 200);
+        refusal.contains("beacon node 2 saw it").then_some(())
+    })
+    .await;
+
+    world.guard.skip_wait(id(1));
+    eventually("a signature", async || (status_of(&alpha, 1, &vote).await == 200).then_some(())).await;
+}
+
+/// Bugs: the next request could come an epoch after a late look, and that look still let it pass. A look asked five
+/// questions in a row, so a node that took 3 s for each never got the last one.
 #[tokio::test]
 async fn a_late_look_is_repeated_until_its_key_is_asked_again() {
     let world = World::new().await;
@@ -167,6 +150,7 @@ async fn a_late_look_is_repeated_until_its_key_is_asked_again() {
     };
 
     node.view.lock().liveness_takes = Duration::from_secs(3);
+    node.view.lock().others_take = Duration::from_secs(3);
     let (status, ()) = tokio::join!(status_of(&alpha, 1, &vote), wait_for_a_look());
     assert_eq!(status, 412);
 
@@ -175,7 +159,7 @@ async fn a_late_look_is_repeated_until_its_key_is_asked_again() {
     assert_eq!(status_of(&alpha, 1, &vote).await, 412);
 }
 
-/// Bug: while one node hung, each key that started lost its first duty.
+/// Bug: while one node hung, if only in its liveness, each key that started lost its first duty.
 #[tokio::test]
 async fn a_node_that_hangs_delays_only_the_first_look() {
     let world = World::new().await;
