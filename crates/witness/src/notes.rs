@@ -265,7 +265,11 @@ impl Notes {
         is_new: bool,
     ) {
         let block = self.block(height, &commit, standing);
-        commit.vote.into_iter().for_each(|vote| self.add_vote(vote));
+        if let Some(vote) = commit.vote {
+            // The clock of a copy can be behind. The time of the block is that of most validators.
+            self.wait.add_vote(height, commit.unix_seconds);
+            self.add_vote(vote);
+        }
         if standing == Standing::InSet && !self.is_old(height) {
             self.wait.add_block(height, is_new);
         }

@@ -90,6 +90,30 @@ fn other_signers_learn_the_height_of_a_copy_and_its_end_but_only_during_a_start(
     assert_eq!(notes.copy(), None);
 }
 
+/// Bug: a copy below the floor was not seen, because its clock was behind.
+#[test]
+fn the_time_of_a_block_shows_that_its_vote_is_new() {
+    let seen = commit(8, true);
+    let asked_at = seen.vote.as_ref().unwrap().content.timestamp.seconds + 15;
+    for (block_at, is_copy) in [(asked_at, false), (asked_at + 1, true)] {
+        let mut notes = waiting();
+        let report = notes.report(false);
+        let answer =
+            v1::WitnessResponse { active: true, starting: true, reach_height: 20, ..Default::default() };
+        notes.answered(&report, Some(&answer));
+        notes.add_request(8, asked_at);
+
+        notes.add_commit(
+            0,
+            8,
+            SeenCommit { unix_seconds: block_at, ..commit(8, true) },
+            Standing::InSet,
+            true,
+        );
+        assert_eq!(notes.copy().is_some(), is_copy);
+    }
+}
+
 /// Bug: a signer that had missed the freeze signed beside the copy, as soon as it reached the guard cluster again.
 #[test]
 fn a_signer_that_is_cut_off_signs_beside_an_unknown_vote_only_after_an_answer() {
