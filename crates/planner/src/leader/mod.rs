@@ -272,10 +272,12 @@ impl Memory {
         self.seen = Observations { lacks_signers, ..Observations::default() };
     }
 
-    /// A slow node that is handed the leadership back again and again is needed for a higher point.
+    /// A slow node that is handed the leadership back again and again is needed for a higher point. The choice of an
+    /// operator is a lower one.
     fn record_return(&mut self, now: Instant) {
         let Some(left_at) = self.left_slow_at.take() else { return };
-        if self.transferred_at <= Some(left_at) || now > left_at + SEARCH_AGAIN + SETTLING {
+        let is_chosen = self.operator_asked.is_some_and(|(_, asked_at)| asked_at >= left_at);
+        if is_chosen || self.transferred_at <= Some(left_at) || now > left_at + SEARCH_AGAIN + SETTLING {
             self.returns = 0;
             return;
         }

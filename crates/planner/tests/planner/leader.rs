@@ -226,6 +226,21 @@ fn the_choice_of_an_operator_stands_for_an_hour_unless_it_is_slow() {
     }
 }
 
+/// Bug: these returns counted as a need for the slow node. After the second one it stayed, and no key signed.
+#[test]
+fn a_slow_leader_gives_way_at_once_however_often_an_operator_has_chosen_it() {
+    let mut cluster = Cluster::new([1, 0, 0]);
+    cluster.faults[0].is_slow = true;
+    for round in 0..6 {
+        assert_eq!(cluster.run(3).len(), 1, "round {round}");
+
+        let now = cluster.now();
+        cluster.memories.iter_mut().for_each(|memory| memory.record_transfer(now));
+        cluster.memories[0].record_operator(cluster.term, now);
+        cluster.elect(0);
+    }
+}
+
 #[test]
 fn an_operator_can_also_choose_the_node_that_leads_already() {
     let mut cluster = Cluster::new([0, 1, 0]);
