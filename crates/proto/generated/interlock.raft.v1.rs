@@ -150,7 +150,7 @@ pub struct AppendRequest {
     #[prost(message, optional, tag = "8")]
     pub sender_flushed: ::core::option::Option<Mark>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendResponse {
     /// An answer from other or older data does not count.
     #[prost(message, optional, tag = "6")]
@@ -166,20 +166,27 @@ pub struct AppendResponse {
 }
 /// Nested message and enum types in `AppendResponse`.
 pub mod append_response {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Outcome {
         #[prost(message, tag = "1")]
         Success(super::Empty),
         #[prost(message, tag = "2")]
         PartialSuccess(super::PartialSuccess),
         #[prost(message, tag = "3")]
-        Conflict(super::Empty),
+        Conflict(super::Conflict),
         #[prost(message, tag = "4")]
         HigherVote(super::Vote),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Empty {}
+/// The follower lacks the previous entry.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Conflict {
+    /// Some of its entries, in order, up to its last one. Empty: unknown, so the leader searches.
+    #[prost(message, repeated, tag = "1")]
+    pub hint: ::prost::alloc::vec::Vec<LogId>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartialSuccess {
     #[prost(message, optional, tag = "1")]

@@ -315,9 +315,9 @@ mod tests {
         assert_eq!(reached(&empty, Success(Empty {})), (Some(3), true));
         let partial = proto::PartialSuccess { matching: Some(wire::log_id_to_wire(&log_id(2))) };
         assert_eq!(reached(&second, PartialSuccess(partial)), (Some(2), false));
-        assert_eq!(reached(&second, Conflict(Empty {})), (None, false));
+        assert_eq!(reached(&second, Conflict(proto::Conflict::default())), (None, false));
         assert_eq!(reached(&second, HigherVote(wire::vote_to_wire(&Vote::new(2, 2)))), (None, false));
-        assert!(first.result(answer(Conflict(Empty {}))).is_err(), "openraft would panic");
+        assert!(first.result(answer(Conflict(proto::Conflict::default()))).is_err(), "openraft would panic");
     }
 
     #[test]

@@ -5,7 +5,8 @@ use interlock_proto::raft as wire;
 use interlock_store::codec;
 use interlock_store::{LogId, Mark, PeerMark, Presence, TypeConfig, Vote};
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use tonic::Status;
 
@@ -113,7 +114,10 @@ pub(crate) fn append_response_to_wire(
         Ok(matching) => {
             Outcome::PartialSuccess(wire::PartialSuccess { matching: matching.as_ref().map(log_id_to_wire) })
         }
-        Err(AppendError::Conflict { .. }) => Outcome::Conflict(wire::Empty {}),
+        Err(AppendError::Conflict { hint, .. }) => {
+            let hint = hint.iter().flat_map(|hint| &hint.log_ids).map(log_id_to_wire).collect();
+            Outcome::Conflict(wire::Conflict { hint })
+        }
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
     wire::AppendResponse { outcome: Some(outcome), presence: Some(presence), ..Default::default() }
@@ -129,9 +133,13 @@ pub(super) fn append_response_from_wire(
     Ok(match response.outcome.ok_or_else(|| missing("outcome"))? {
         Outcome::Success(_) => Ok(last),
         Outcome::PartialSuccess(partial) => Ok(partial.matching.map(log_id_from_wire)),
-        Outcome::Conflict(_) => {
+        Outcome::Conflict(conflict) => {
             let log_id = previous.ok_or_else(|| Status::internal("a conflict before the first entry"))?;
-            Err(AppendError::Conflict { log_id, hint: None })
+
+            // Without a hint, a new leader halves its whole log, with one round trip each time. No key signs meanwhile.
+            let log_ids = Vec::from_iter(conflict.hint.into_iter().map(log_id_from_wire));
+            let hint = (!log_ids.is_empty()).then(|| ConflictHint::new(log_ids));
+            Err(AppendError::Conflict { log_id, hint })
         }
         Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
     })
@@ -216,6 +224,19 @@ mod tests {
             let vote = Some(vote_to_wire(&Vote::new(term, 2)));
             let request = wire::VoteRequest { vote, leadership_transfer, ..Default::default() };
             assert_eq!(vote_request_from_wire(request, own).unwrap().leadership_transfer_from, from);
+        }
+    }
+
+    /// To openraft, an empty hint is an empty log. But release 0.4.0 always sends that.
+    #[test]
+    fn a_conflict_keeps_its_hint_unless_that_is_empty() {
+        let id = |index| log_id_from_wire(wire::LogId { term: 1, node_id: 1, index });
+        let conflict = |log_ids: Option<Vec<LogId>>| {
+            Err(AppendError::Conflict { log_id: id(9), hint: log_ids.map(ConflictHint::new) })
+        };
+        for (sent, received) in [(vec![id(5), id(7)], Some(vec![id(5), id(7)])), (Vec::new(), None)] {
+            let response = append_response_to_wire(wire::Presence::default(), &conflict(Some(sent)));
+            assert_eq!(append_response_from_wire(response, Some(id(9)), None).unwrap(), conflict(received));
         }
     }
 
