@@ -281,7 +281,7 @@ impl Beacon {
 
         // A request for a signature can wait for this, so the questions go out together.
         let (condition, validators) =
-            tokio::join!(self.condition(network, epoch), self.find_validators(keys));
+            tokio::join!(Box::pin(self.condition(network, epoch)), self.find_validators(keys));
         let condition = condition?;
         self.validators = Arc::new(validators?);
         match condition {
