@@ -60,6 +60,26 @@ impl Validator {
         self.connection = Some(within.expect("no signer dialled"));
     }
 
+    /// A signer closes a connection without requests after a while, and connects again.
+    fn ask(&mut self, request: &Message) -> Message {
+        loop {
+            let connection = self.connection.as_mut().expect("accept first");
+            let answer = self.runtime.block_on(async {
+                connection.send(request.clone()).await.ok()?;
+                tokio::time::timeout(PATIENCE, connection.recv()).await.expect("no answer").ok()
+            });
+            match answer {
+                Some(answer) => return answer,
+                None => self.accept(),
+            }
+        }
+    }
+
+    /// A real node does this by itself. Call it in a wait that needs the connection.
+    pub(crate) fn ping(&mut self) {
+        self.ask(&Message::PingRequest(interlock_privval::PingRequest {}));
+    }
+
     /// Asks for a prevote for block number `block`. Returns the text of the refusal if there is no signature.
     pub(crate) fn prevote(&mut self, height: i64, block: u8) -> Result<(), String> {
         let part_set_header = PartSetHeader { total: 1, hash: vec![block; 32] };
@@ -72,19 +92,7 @@ impl Validator {
             ..Vote::default()
         };
         let request = SignVoteRequest { vote: Some(vote), chain_id: CHAIN.to_owned(), ..Default::default() };
-        // A signer closes a connection without requests after a while, and connects again.
-        let answer = loop {
-            let connection = self.connection.as_mut().expect("accept first");
-            let answer = self.runtime.block_on(async {
-                connection.send(Message::SignVoteRequest(request.clone())).await.ok()?;
-                tokio::time::timeout(PATIENCE, connection.recv()).await.expect("no answer").ok()
-            });
-            match answer {
-                Some(answer) => break answer,
-                None => self.accept(),
-            }
-        };
-        match answer {
+        match self.ask(&Message::SignVoteRequest(request)) {
             Message::SignedVoteResponse(reply) => match reply.error {
                 None => {
                     assert!(!reply.vote.signature.is_empty());
