@@ -75,7 +75,7 @@ impl Validator {
         }
     }
 
-    /// A real node does this by itself. Call it in a wait that needs the connection.
+    /// A real node does this automatically. Call it in a wait that needs the connection.
     pub(crate) fn ping(&mut self) {
         self.ask(&Message::PingRequest(interlock_privval::PingRequest {}));
     }
