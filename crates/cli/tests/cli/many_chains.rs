@@ -170,12 +170,8 @@ fn a_signer_in_maintenance_loses_its_leases_and_gets_none() {
         add_key(&guard, number, "--signer alpha --signer gamma");
     }
     assert_eq!(run("failover --all-from alhpa").code, 2);
-    let (_alpha, mut nodes) = start_signer(&guard, "alpha", &[1, 2]);
-    let mut alpha_holds_both = || {
-        nodes.iter_mut().for_each(Validator::ping);
-        ["k1", "k2"].iter().all(|key| guard.json(&format!("key show {key}"))["holder"] == "alpha")
-    };
-    until("the leases of alpha", &mut alpha_holds_both);
+    let (_alpha, _nodes) = start_signer(&guard, "alpha", &[1, 2]);
+    [1, 2].into_iter().for_each(|number| wait_for_holder(&guard, number, Some("alpha")));
     let no_standby = run("failover --all-from alpha");
     assert!(no_standby.code == 1 && no_standby.stdout.contains("alpha holds 2"), "{no_standby:?}");
 
@@ -205,7 +201,7 @@ fn a_signer_in_maintenance_loses_its_leases_and_gets_none() {
     });
     assert_eq!(guard.json("key show k1")["holder"], Value::Null);
     guard.json("failover --allow alpha --reason test");
-    until("the leases of alpha again", alpha_holds_both);
+    [1, 2].into_iter().for_each(|number| wait_for_holder(&guard, number, Some("alpha")));
 }
 
 #[test]

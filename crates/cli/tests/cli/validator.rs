@@ -3,26 +3,30 @@
 use crate::guard::{Guard, guard_section, tls};
 use crate::support::Scratch;
 use interlock_privval::{
-    Address, BlockId, Connection, Listener, Message, PartSetHeader, SignVoteRequest, SignedMsgType,
-    Timestamp, Vote,
+    Address, BlockId, Connection, Listener, Message, PartSetHeader, PingRequest, SignVoteRequest,
+    SignedMsgType, Timestamp, Vote,
 };
 use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_testkit::wait::until;
 use interlock_toychain::SigningKey;
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
+use tokio::sync::Mutex;
 
 pub(crate) const CHAIN: &str = "chain-1";
 /// Longest wait for a signer to dial or to answer.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// As in CometBFT.
+const PING_EVERY: Duration = Duration::from_millis(3_300);
 
 /// Listens for the connection of one signer.
 pub(crate) struct Validator {
     runtime: Runtime,
     listener: Listener,
     identity: SigningKey,
-    connection: Option<Connection>,
+    connection: Arc<Mutex<Option<Connection>>>,
     /// The signature of the newest vote.
     pub(crate) signature: Vec<u8>,
 }
@@ -33,11 +37,13 @@ impl Validator {
         let runtime = runtime.unwrap();
         let address: Address = "tcp://127.0.0.1:0".parse().unwrap();
         let listener = runtime.block_on(Listener::bind(&address)).unwrap();
+        let connection = Arc::default();
+        runtime.spawn(send_pings(Arc::clone(&connection)));
         Self {
             runtime,
             listener,
             identity: SigningKey::from_bytes(&[1; 32]),
-            connection: None,
+            connection,
             signature: Vec::new(),
         }
     }
@@ -57,27 +63,22 @@ impl Validator {
             }
         };
         let within = self.runtime.block_on(async { tokio::time::timeout(PATIENCE, accepted).await });
-        self.connection = Some(within.expect("no signer dialled"));
+        *self.connection.blocking_lock() = Some(within.expect("no signer dialled"));
     }
 
-    /// A signer closes a connection without requests after a while, and connects again.
+    /// If the signer has closed the connection, this waits for its next one.
     fn ask(&mut self, request: &Message) -> Message {
         loop {
-            let connection = self.connection.as_mut().expect("accept first");
             let answer = self.runtime.block_on(async {
-                connection.send(request.clone()).await.ok()?;
-                tokio::time::timeout(PATIENCE, connection.recv()).await.expect("no answer").ok()
+                let mut connection = self.connection.lock().await;
+                let answer = exchange(connection.as_mut().expect("accept first"), request.clone());
+                tokio::time::timeout(PATIENCE, answer).await.expect("no answer")
             });
             match answer {
                 Some(answer) => return answer,
                 None => self.accept(),
             }
         }
-    }
-
-    /// A real node does this automatically. Call it in a wait that needs the connection.
-    pub(crate) fn ping(&mut self) {
-        self.ask(&Message::PingRequest(interlock_privval::PingRequest {}));
     }
 
     /// Asks for a prevote for block number `block`. Returns the text of the refusal if there is no signature.
@@ -102,6 +103,22 @@ impl Validator {
                 Some(error) => Err(error.description),
             },
             other => panic!("a vote was answered with {other:?}"),
+        }
+    }
+}
+
+/// `None`: the connection is closed.
+async fn exchange(connection: &mut Connection, request: Message) -> Option<Message> {
+    connection.send(request).await.ok()?;
+    connection.recv().await.ok()
+}
+
+/// A signer closes a silent connection. So without pings, a long wait of a test would make the key lose its node.
+async fn send_pings(connection: Arc<Mutex<Option<Connection>>>) {
+    loop {
+        tokio::time::sleep(PING_EVERY).await;
+        if let Some(connection) = connection.lock().await.as_mut() {
+            exchange(connection, Message::PingRequest(PingRequest {})).await;
         }
     }
 }
