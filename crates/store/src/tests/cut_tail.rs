@@ -61,6 +61,12 @@ fn a_vote_behind_a_cut_does_not_return_with_the_next_record() {
 
         let (wal, votes) = open(&disk);
         assert_eq!(votes, [1]);
+        // A marker may come before the next record, which then overwrites the old vote by chance.
+        let after_cut = disk.contents(Path::new(SEGMENT)).unwrap();
+        assert!(
+            !after_cut.windows(24).any(|bytes| bytes == [3; 24]),
+            "the vote behind the cut is still there"
+        );
         // The power fails again, so nothing follows the next record.
         disk.cut_after(3);
         let written = write(&wal, &[4]);

@@ -1,6 +1,6 @@
 //! Damage to a closed or idle log must be refused or harmless. It must never lose data silently.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use interlock_disk::{Disk as _, SimDisk};
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
@@ -28,6 +28,12 @@ pub(super) async fn written_log(entries: u64) -> (SimDisk, Contents) {
     }
     let written = contents(&mut log).await.unwrap();
     (disk, written)
+}
+
+/// Oldest first. Their number depends on when the writer was idle.
+fn segments(disk: &SimDisk) -> Vec<PathBuf> {
+    let directory = Path::new("/log");
+    disk.list(directory).unwrap().iter().map(|name| directory.join(name)).collect()
 }
 
 /// Damages a copy of the log and opens it. `Err` means that the log refused to open.
@@ -97,41 +103,56 @@ async fn damage_before_the_last_sync_says_what_was_lost_and_what_to_do() {
 
 #[tokio::test]
 async fn a_missing_segment_is_refused() {
-    let (disk, _) = written_log(100).await;
-    let names = disk.list(Path::new("/log")).unwrap();
-    assert!(names.len() > 3, "{names:?}");
-    for name in &names {
-        let copy = disk.contents(&Path::new("/log").join(name)).unwrap();
-        disk.remove(&Path::new("/log").join(name)).unwrap();
+    for lost in ["oldest", "second", "newest"] {
+        // Even a refused start may add a segment, so each case has its own log.
+        let (disk, _) = written_log(100).await;
+        let paths = segments(&disk);
+        assert!(paths.len() > 3, "{paths:?}");
+        let path = match lost {
+            "oldest" => &paths[0],
+            "second" => &paths[1],
+            _ => &paths[paths.len() - 1],
+        };
+
+        let copy = disk.contents(path).unwrap();
+        disk.remove(path).unwrap();
         let refused = open_log(&disk, &wal_options(PlantedBug::None)).unwrap_err();
-        assert!(refused.contains("missing"), "without {name}: {refused}");
-        disk.create(&Path::new("/log").join(name)).unwrap().write_at(0, &copy).unwrap();
+        assert!(refused.contains("missing"), "without the {lost}: {refused}");
+
+        disk.create(path).unwrap().write_at(0, &copy).unwrap();
+        open_log(&disk, &wal_options(PlantedBug::None)).unwrap();
     }
-    open_log(&disk, &wal_options(PlantedBug::None)).unwrap();
 }
 
-/// The last record of a segment says that another one follows. After a crash before that record, a start writes it.
 #[tokio::test]
 async fn the_loss_of_the_newest_segment_is_noticed_also_after_a_crash_at_its_beginning() {
     for has_crashed in [false, true] {
         let (disk, _) = written_log(100).await;
-        let names = disk.list(Path::new("/log")).unwrap();
-        let [newest, before] = [1, 2].map(|back| Path::new("/log").join(&names[names.len() - back]));
+        let kept = segments(&disk).len() - 1;
+        let before = segments(&disk).remove(kept - 1);
         if has_crashed {
             let last_byte = disk.contents(&before).unwrap().iter().rposition(|byte| *byte != 0).unwrap();
             disk.damage(&before, last_byte as u64, &[0]);
             drop(open_log(&disk, &wal_options(PlantedBug::None)).unwrap());
         }
-        disk.remove(&newest).unwrap();
+
+        // That start may have added a segment.
+        for lost in &segments(&disk)[kept..] {
+            disk.remove(lost).unwrap();
+        }
         assert!(open_log(&disk, &wal_options(PlantedBug::None)).is_err(), "{has_crashed}");
     }
 }
 
 #[tokio::test]
 async fn a_segment_that_was_cut_short_is_refused() {
-    let (disk, _) = written_log(12).await;
-    disk.open(Path::new(FIRST_SEGMENT)).unwrap().set_size(512).unwrap();
-    open_log(&disk, &wal_options(PlantedBug::None)).unwrap_err();
+    for is_newest in [false, true] {
+        let (disk, _) = written_log(100).await;
+        let paths = segments(&disk);
+        let path = if is_newest { paths.last() } else { paths.first() };
+        disk.open(path.unwrap()).unwrap().set_size(512).unwrap();
+        assert!(open_log(&disk, &wal_options(PlantedBug::None)).is_err(), "{is_newest}");
+    }
 }
 
 #[tokio::test]
