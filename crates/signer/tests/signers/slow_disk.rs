@@ -129,9 +129,11 @@ async fn a_write_that_hangs_keeps_the_next_process_out() {
     let mut config = rig.config("alpha", &node.address());
     config.state_dir = Path::new("/state").to_owned();
     (config.timing.answer_deadline_ms, config.timing.hold_ms) = (1_000, 500);
-    // With this, nothing else is written.
+    // With this, no probe is written.
     config.timing.probe_interval_ms = 60_000;
     enroll_on(&*disk, &config).await.unwrap();
+    // A write of the keys' states would hang too, and hold the lock itself. With this, it fails at once.
+    disk.create_dir(&config.state_dir.join("key-states.tmp")).unwrap();
     let signer = Signer::start_on(Arc::clone(&disk), &config, None).await.unwrap();
     rig.guard.wait_sessions("alpha").await;
     rig.grant("alpha", signer.holder().incarnation);
