@@ -103,27 +103,28 @@ async fn damage_before_the_last_sync_says_what_was_lost_and_what_to_do() {
 
 #[tokio::test]
 async fn a_missing_segment_is_refused() {
-    for lost in ["oldest", "second", "newest"] {
+    for position in 0.. {
         // Even a refused start may add a segment, so each case has its own log.
         let (disk, _) = written_log(100).await;
         let paths = segments(&disk);
         assert!(paths.len() > 3, "{paths:?}");
-        let path = match lost {
-            "oldest" => &paths[0],
-            "second" => &paths[1],
-            _ => &paths[paths.len() - 1],
-        };
+        let newest = paths.len() - 1;
+        let path = &paths[position.min(newest)];
 
         let copy = disk.contents(path).unwrap();
         disk.remove(path).unwrap();
         let refused = open_log(&disk, &wal_options(PlantedBug::None)).unwrap_err();
-        assert!(refused.contains("missing"), "without the {lost}: {refused}");
+        assert!(refused.contains("missing"), "without {path:?}: {refused}");
 
         disk.create(path).unwrap().write_at(0, &copy).unwrap();
         open_log(&disk, &wal_options(PlantedBug::None)).unwrap();
+        if position >= newest {
+            break;
+        }
     }
 }
 
+/// The last record of a segment says that another one follows. After a crash before that record, a start writes it.
 #[tokio::test]
 async fn the_loss_of_the_newest_segment_is_noticed_also_after_a_crash_at_its_beginning() {
     for has_crashed in [false, true] {
