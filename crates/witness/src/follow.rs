@@ -121,7 +121,7 @@ impl Follower {
             height: status.head.height,
             earliest: earliest_height(&body),
             catching_up: status.catching_up,
-            stands_still: block_time(&body).and_then(check_age).is_err(),
+            looks_old: block_time(&body).and_then(check_age).is_err(),
             names_key: body
                 .pointer("/result/validator_info/address")
                 .is_some_and(|it| *it == hex::encode_upper(self.subject.address)),

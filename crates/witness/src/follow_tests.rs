@@ -147,7 +147,7 @@ pub(super) fn head_at(height: u64) -> NodeHead {
         height,
         earliest: 1,
         catching_up: false,
-        stands_still: false,
+        looks_old: false,
         names_key: false,
         asked_at: Instant::now(),
     }

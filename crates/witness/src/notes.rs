@@ -2,7 +2,7 @@
 
 use crate::gaps::GapCursor;
 use crate::hold::Hold;
-use crate::start::{Sight, Start, StartWait};
+use crate::start::{STILL_AFTER, Sight, Start, StartWait};
 use crate::wire::{SeenCommit, Verified};
 use interlock_core::cometbft::{Content, Position, Step};
 use interlock_health::SeenCopy;
@@ -35,11 +35,19 @@ pub(crate) struct NodeHead {
     /// The oldest block that it keeps.
     pub(crate) earliest: u64,
     pub(crate) catching_up: bool,
-    /// Its newest block is old, or it has none.
-    pub(crate) stands_still: bool,
+    /// By our clock, its newest block is old, or it has none.
+    pub(crate) looks_old: bool,
     /// It says that it validates with the key.
     pub(crate) names_key: bool,
     pub(crate) asked_at: Instant,
+}
+
+/// The highest head of a node.
+#[derive(Debug, Clone, Copy)]
+struct Rise {
+    height: u64,
+    /// `None`: its first status had this height already.
+    at: Option<Instant>,
 }
 
 /// Each error says why the node cannot be read.
@@ -60,6 +68,7 @@ pub(crate) struct NodeNotes {
     pub(crate) downtime: Option<v1::Downtime>,
     /// Its last status was far below the highest known height.
     is_behind: bool,
+    rise: Option<Rise>,
     /// Since when nothing listens for the signer at this validator node.
     closed_since: Option<Instant>,
     /// It validates with the key, but no signer can have given it that key.
@@ -112,6 +121,7 @@ impl Notes {
             votes: None,
             downtime: None,
             is_behind: false,
+            rise: None,
             closed_since: None,
             has_key_file: false,
             is_unexplained: false,
@@ -152,6 +162,7 @@ impl Notes {
     pub(crate) fn set_head(&mut self, node: usize, head: Result<NodeHead, String>) {
         let height = head.as_ref().map(|head| head.height).ok();
         self.nodes[node].has_key_file &= head.as_ref().is_ok_and(|head| head.names_key);
+        head.iter().for_each(|head| self.nodes[node].note_rise(head));
         self.nodes[node].head = head;
         self.nodes[node].is_behind = height.is_some_and(|height| self.is_old(height));
     }
@@ -389,6 +400,14 @@ impl Notes {
     /// A node was read up to `height`. Returns whether a request may wait for that.
     pub(crate) fn end_look(&mut self, node: usize, height: u64) -> bool {
         self.nodes[node].read_height = Some(height);
+        if let (Ok(head), Ok(_)) = (&self.nodes[node].head, self.nodes[node].present()) {
+            self.wait.add_look(head.asked_at);
+        }
+
+        let heights = self.nodes.iter().map(|node| node.read_height);
+        if self.wait.has_look_ended || heights.clone().all(|height| height.is_some()) {
+            self.wait.add_head(heights.flatten().fold(height, u64::max));
+        }
         self.wait.is_looking()
     }
 
@@ -416,7 +435,7 @@ impl Notes {
             has_looked: self.has_looked(),
             has_read_all: self.wait.first_asked_height.is_none()
                 || self.nodes.iter().all(|node| node.read_height.is_some()),
-            stands_still: synced.clone().map(|(_, head)| head.stands_still).min() == Some(true),
+            stands_still: synced.clone().map(|(node, head)| node.stands_still(head)).min() == Some(true),
             is_essential: synced.filter_map(|(node, _)| node.is_essential).max(),
             blindness: self.blindness(),
         }
@@ -464,6 +483,19 @@ pub fn is_routine(report: &v1::ChainReport, last: &v1::ChainReport) -> bool {
 }
 
 impl NodeNotes {
+    fn note_rise(&mut self, head: &NodeHead) {
+        let rise = self.rise.get_or_insert(Rise { height: head.height, at: None });
+        if head.height > rise.height {
+            *rise = Rise { height: head.height, at: Some(head.asked_at) };
+        }
+    }
+
+    /// If our clock is ahead, each block looks old.
+    fn stands_still(&self, head: &NodeHead) -> bool {
+        let rose_at = self.rise.and_then(|rise| rise.at);
+        head.looks_old && rose_at.is_none_or(|at| head.asked_at >= at + STILL_AFTER)
+    }
+
     fn present(&self) -> Result<(u64, Standing), &str> {
         let head = self.head.as_ref().map_err(String::as_str)?;
         let standing = self.standing.as_ref().map_err(String::as_str)?;

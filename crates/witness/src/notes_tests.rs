@@ -16,12 +16,12 @@ fn vote(height: u64) -> Verified {
     Verified { in_commit: false, ..commit(height, true).vote.unwrap() }
 }
 
-fn head(catching_up: bool, stands_still: bool) -> Result<NodeHead, String> {
+fn head(catching_up: bool, looks_old: bool) -> Result<NodeHead, String> {
     Ok(NodeHead {
         height: 10,
         earliest: 1,
         catching_up,
-        stands_still,
+        looks_old,
         names_key: true,
         asked_at: Instant::now(),
     })
@@ -111,6 +111,61 @@ fn the_time_of_a_block_shows_that_its_vote_is_new() {
             true,
         );
         assert_eq!(notes.copy().is_some(), is_copy);
+    }
+}
+
+proptest::proptest! {
+    /// Bugs: with a clock that was ahead, a key began beside its copy. A node that invented block times held a key
+    /// permanently.
+    ///
+    /// Each block takes a second. The chain makes none without a key that it needs.
+    #[test]
+    fn no_clock_lets_a_key_begin_beside_its_copy_and_none_holds_it_permanently(
+        clock_ahead in -200..200_i64,
+        block_times_ahead in proptest::sample::select(vec![0, 30_000_000]),
+        floor in proptest::sample::select(vec![5, 20]),
+        is_essential: bool,
+        wait_blocks in proptest::option::of(1..4_usize),
+    ) {
+        const FIRST: u64 = 10;
+        const STOP: u64 = 100;
+        let (mut notes, began) = (Notes::new(1, wait_blocks), Instant::now());
+        notes.nodes[0].is_essential = Some(is_essential);
+        let answer =
+            v1::WitnessResponse { active: true, starting: true, reach_height: floor, ..Default::default() };
+        let report = notes.report(false);
+        notes.answered(&report, Some(&answer));
+
+        let begins = |now: &u64| {
+            let height = if is_essential { STOP.min(*now) } else { *now };
+            let clock = now.cast_signed() + clock_ahead;
+            let unix_seconds = height.cast_signed() + block_times_ahead;
+            let asked_at = began + Duration::from_secs(*now);
+            let looks_old = clock - unix_seconds > 60;
+            notes.set_head(0, head(false, looks_old).map(|head| NodeHead { height, asked_at, ..head }));
+
+            let mut seen = SeenCommit { unix_seconds, ..commit(height - 1, height <= STOP) };
+            seen.vote.iter_mut().for_each(|vote| vote.content.timestamp.seconds = height.cast_signed() - 1);
+            notes.add_commit(0, height - 1, seen, Standing::InSet, true);
+            notes.end_look(0, height);
+            notes.add_request(height + 1, clock);
+            height >= floor && notes.start() == Start::Now
+        };
+        let began_at = (FIRST..=STOP + 60).find(begins);
+        proptest::prop_assert!(began_at.is_some_and(|at| at > STOP), "{began_at:?}");
+    }
+}
+
+/// Bug: with a clock that was ahead, each chain stood still, so `wait_blocks` had no effect.
+#[test]
+fn a_node_with_old_blocks_stands_still_only_if_it_has_no_new_height_for_a_minute() {
+    let (mut notes, began) = (waiting(), Instant::now());
+    for (seconds, height, is_still) in
+        [(0, 10, true), (1, 11, false), (2, 10, false), (60, 11, false), (61, 11, true)]
+    {
+        let asked_at = began + Duration::from_secs(seconds);
+        notes.set_head(0, head(false, true).map(|head| NodeHead { height, asked_at, ..head }));
+        assert_eq!(notes.start() == Start::Now, is_still, "after {seconds} s");
     }
 }
 

@@ -2,13 +2,19 @@
 //!
 //! By default, a key waits only if the chain has a vote of it that the guard cluster did not approve. With
 //! `wait_blocks`, it always waits. Invariant: a node that is behind ends no wait, and each vote of a copy extends it.
+//! No wrong clock ends a wait, and only the key's own signatures can make one endless on a chain that needs the key.
 
 use crate::reader::QUIET_BLOCKS;
 use interlock_proto::v1;
 use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// While a node asks for one height, the newest final commit is this far below it.
 const FINAL_BELOW_ASKED: u64 = 2;
+/// After this time without a block, a chain stands still.
+pub(crate) const STILL_AFTER: Duration = Duration::from_mins(1);
 
 /// Whether a key may begin to sign. Each text says what the key waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +52,9 @@ pub(crate) struct StartWait {
     signed_height: u64,
     /// The newest timestamp of such a vote, in seconds since 1970.
     signed_at: i64,
-    /// The newest heights above it that could have shown a vote.
+    /// From the first to the last time that a node was read since the vote at `signed_height` was seen.
+    silence: Option<Range<Instant>>,
+    /// The newest heights above `signed_height` that could have shown a vote.
     quiet: BTreeSet<u64>,
     /// The guard cluster has approved or imported a message at this height.
     pub(crate) approved_height: u64,
@@ -62,6 +70,8 @@ pub(crate) struct StartWait {
     first_signable_height: Option<u64>,
     /// When the first request came, in seconds since 1970.
     first_asked_at: Option<i64>,
+    /// The height of the chain in the first look after that request.
+    first_head: Option<u64>,
     /// A request has waited in vain for the nodes.
     pub(crate) has_look_ended: bool,
     /// An operator has skipped the wait of this start.
@@ -95,11 +105,28 @@ impl StartWait {
         self.first_asked_height = None;
         self.first_signable_height = None;
         self.first_asked_at = None;
+        self.first_head = None;
+    }
+
+    /// Notes the highest head, once no other node is awaited.
+    pub(crate) fn add_head(&mut self, height: u64) {
+        if self.first_asked_at.is_some() {
+            self.first_head.get_or_insert(height);
+        }
+    }
+
+    /// Notes that each vote was read that a node had at this time.
+    pub(crate) fn add_look(&mut self, at: Instant) {
+        let silence = self.silence.get_or_insert(at..at);
+        silence.end = silence.end.max(at);
     }
 
     pub(crate) fn add_vote(&mut self, height: u64, unix_seconds: i64) {
         self.signed_at = self.signed_at.max(unix_seconds);
-        self.signed_height = self.signed_height.max(height);
+        if height > self.signed_height {
+            self.signed_height = height;
+            self.silence = None;
+        }
         self.quiet.retain(|quiet| *quiet > self.signed_height);
     }
 
@@ -162,11 +189,23 @@ impl StartWait {
     }
 
     /// The chain has a vote that no signing history explains. The floor of a restore can be above the chain, so it
-    /// explains no vote that was made after the first request. The time decides that, because a node that lags asks
-    /// for heights that the key has signed long ago.
+    /// explains no vote that was made after the first request.
     fn has_copy(&self) -> bool {
-        let is_new = self.first_asked_at.is_some_and(|asked_at| self.signed_at > asked_at);
-        self.signed_height > self.approved_height && (self.signed_height > self.reach_height || is_new)
+        let is_explained = self.signed_height <= self.reach_height && !self.has_new_vote();
+        self.signed_height > self.approved_height && !is_explained
+    }
+
+    /// The asked height cannot decide this, because a node that lags asks for heights that the key has signed long ago.
+    /// The time shows a new vote first. If our clock is ahead, the head of the chain shows it a few blocks later.
+    fn has_new_vote(&self) -> bool {
+        let is_later = self.first_asked_at.is_some_and(|asked_at| self.signed_at > asked_at);
+        let is_higher =
+            self.first_head.is_some_and(|head| self.signed_height > head.saturating_add(FINAL_BELOW_ASKED));
+        is_later || is_higher
+    }
+
+    fn is_silent(&self) -> bool {
+        self.silence.as_ref().is_some_and(|silence| silence.end - silence.start >= STILL_AFTER)
     }
 
     /// The newest height with a vote of a copy, while the guard cluster says that the key starts.
@@ -203,11 +242,11 @@ impl StartWait {
             return Start::Now;
         }
 
-        // Beside a copy, a node without new blocks may only be stuck. But if the chain needs the key, the copy has
-        // stopped.
+        // Beside a copy, a node without new votes may only be stuck. But if the chain needs the key, the copy has
+        // stopped. The times of blocks cannot show that: our clock can be ahead, and a node can invent them.
         let is_essential = sight.is_essential == Some(true);
         let is_needed = if self.has_copy() {
-            is_essential && sight.stands_still
+            is_essential && self.is_silent()
         } else {
             is_essential || sight.stands_still
         };

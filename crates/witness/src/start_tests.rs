@@ -112,9 +112,16 @@ fn a_skip_ends_each_wait_but_allows_no_height_of_a_copy() {
 fn a_node_that_stands_still_ends_no_wait_for_a_copy_unless_the_chain_needs_the_key() {
     let mut wait = unfrozen(None);
     wait.read(120, true);
+    let seen_at = Instant::now();
+    wait.add_look(seen_at);
+    wait.add_look(seen_at + STILL_AFTER / 2);
+    assert!(matches!(wait.ask(121, &sight(true, true)), Start::AfterCopy(_)), "our clock may be ahead");
+
+    // Another node shows the same vote.
+    wait.read(120, true);
+    wait.add_look(seen_at + STILL_AFTER);
     assert!(matches!(wait.ask(121, &sight(false, true)), Start::Later(_)));
-    assert!(matches!(wait.ask(121, &sight(true, false)), Start::AfterCopy(_)));
-    assert_eq!(wait.ask(121, &sight(true, true)), Start::Now);
+    assert_eq!(wait.ask(121, &sight(true, false)), Start::Now);
 
     // An operator has imported the history of the copy.
     wait.reach_height = 120;
@@ -144,6 +151,21 @@ fn a_vote_below_the_floor_is_a_copy_only_if_it_was_made_after_the_first_request(
         wait.add_request(121, 300);
         assert_eq!(wait.copy_height(), expected, "{signed_at}");
         assert_eq!(wait.text().contains("a copy signs it"), expected.is_some());
+    }
+}
+
+/// The nodes can have the votes of the next heights from before the request.
+#[test]
+fn a_vote_below_the_floor_is_a_copy_if_it_is_well_above_the_first_head() {
+    for (signed, expected) in [(112, None), (113, Some(113))] {
+        let mut wait = unfrozen(None);
+        wait.reach_height = 130;
+        wait.add_head(105);
+        wait.add_request(111, 200);
+        wait.add_head(110);
+        wait.add_head(113);
+        wait.add_vote(signed, 120);
+        assert_eq!(wait.copy_height(), expected);
     }
 }
 
