@@ -49,14 +49,14 @@ pub(crate) struct Beacon {
     pub(super) skipped_epochs: usize,
 }
 
-/// How far a synced node is believed.
+/// How far a node is believed.
 #[derive(Debug)]
 pub(super) enum Condition {
     Sound {
         gloas_epoch: Option<EthereumEpoch>,
     },
-    /// It may follow another chain, for this reason. A slashing or a live validator counts on any chain. Its other
-    /// answers do not count.
+    /// It is behind or may follow another chain, for this reason. A slashing or a live validator counts on any chain.
+    /// Its other answers do not count.
     Doubtful(String),
 }
 
@@ -234,8 +234,8 @@ impl Beacon {
         Ok(epochs)
     }
 
-    /// Fails unless the node has the blocks of this network up to the end of the epoch. A node that is behind calls
-    /// validators not live, and their duties missed.
+    /// A sound node has the blocks of this network up to the end of the epoch. A node that is behind calls validators
+    /// not live, and their duties missed.
     pub(super) async fn condition(&self, network: &Network, epoch: u64) -> Result<Condition, String> {
         let syncing = self.ask::<Value>("v1/node/syncing", None);
         let (genesis, node, forks) = tokio::join!(self.genesis_time(network), syncing, self.fork_epochs());
@@ -245,7 +245,7 @@ impl Beacon {
         let head = number(&node["head_slot"]).ok_or(MALFORMED)?;
         let reached = network.epoch_of(Slot(head.saturating_add(MISSED_SLOTS_MAX)));
         if node["is_syncing"] != false || reached <= EthereumEpoch(epoch) {
-            return Err(format!("it is behind, at slot {head}"));
+            return Ok(Condition::Doubtful(format!("it is behind, at slot {head}")));
         }
 
         if node["is_optimistic"] == true {

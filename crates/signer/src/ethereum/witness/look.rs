@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A validator client gives up after 3 s.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -25,8 +25,12 @@ const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 const REPEAT_AFTER: Duration = Duration::from_secs(10);
 /// More than two epochs of mainnet.
 const LATE_ANSWER_LASTS: Duration = Duration::from_mins(15);
-/// The wait for a node that hangs, and for the time of slot 0. A request can wait for two looks.
+/// The wait for the time of slot 0, and for a node that hangs while another one answers. A request can wait for two
+/// looks.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// One error must not hide a copy, and a node that is down must not cost a duty.
+const ATTEMPTS: usize = 3;
+const AFTER_ERROR: Duration = Duration::from_millis(200);
 const QUESTIONS_MAX: usize = 5_000;
 
 #[derive(Debug)]
@@ -110,6 +114,9 @@ pub(super) async fn run(
         if let Some(network) = network {
             has_answer = look_at_all(&witness, &network, &mut nodes, &keys).await;
         }
+        if !has_answer && !batch.is_empty() {
+            tracing::warn!("witness: no sound beacon node has answered about {} starting keys", batch.len());
+        }
 
         for Question { key, version, answer } in batch.drain(..) {
             if answer.send(has_answer).is_err() {
@@ -123,22 +130,31 @@ pub(super) async fn run(
 
 /// Returns whether a sound node has answered.
 async fn look_at_all(witness: &Witness, network: &Network, nodes: &mut [Beacon], keys: &PublicKeys) -> bool {
+    let any_answer = &watch::Sender::new(false);
     let mut looks = Vec::new();
     for (node, number) in nodes.iter_mut().zip(1..) {
-        // Otherwise, each key that starts would lose a duty while one node hangs.
-        let limit = if witness.looks.hung.lock().contains(&number) { SHORT_TIMEOUT } else { LOOK_TIMEOUT };
+        let has_hung = witness.looks.hung.lock().contains(&number);
         looks.push(async move {
-            let Ok(has_answer) = timeout(limit, look(witness, network, node, number, keys)).await else {
-                if witness.looks.hung.lock().insert(number) {
-                    tracing::warn!("witness: {} is too slow, so keys begin without its answer", node.client);
-                }
-                return false;
+            // Otherwise, each key that starts would lose a duty while one node hangs.
+            let is_replaced = async {
+                sleep(SHORT_TIMEOUT).await;
+                any_answer.subscribe().wait_for(|it| *it).await.is_ok()
             };
-            witness.looks.record_answer(number);
-            has_answer
+            let looked = tokio::select! {
+                looked = timeout(LOOK_TIMEOUT, look(witness, network, node, number, keys)) => looked,
+                true = is_replaced, if has_hung => return,
+            };
+
+            if let Ok(has_answer) = looked {
+                witness.looks.record_answer(number);
+                any_answer.send_modify(|any| *any |= has_answer);
+            } else if witness.looks.hung.lock().insert(number) {
+                tracing::warn!("witness: {} is too slow, so keys begin without its answer", node.client);
+            }
         });
     }
-    join_all(looks).await.contains(&true)
+    join_all(looks).await;
+    *any_answer.borrow()
 }
 
 /// Returns whether the node is sound, and has answered about the previous epoch. The round of each epoch logs errors.
@@ -153,18 +169,29 @@ async fn look(
     let Some((ended, EthereumEpoch(present))) = ended_epoch(network).zip(network.epoch_at(now)) else {
         return false;
     };
-    if node.read_validators(network, ended, keys).await.is_err() {
-        return false;
-    }
 
-    let node = &*node;
-    let read = async |epoch| {
-        let answer = node.unchecked_liveness(epoch, keys).await;
-        answer.map(|answer| witness.add_sightings(epoch, number, &answer)).is_ok()
-    };
-    // A node can refuse the present epoch until it has its first block.
-    let (has_previous, _) = tokio::join!(read(present.saturating_sub(1)), read(present));
-    has_previous && node.is_sound
+    let mut has_answer = false;
+    for attempt in 1..=ATTEMPTS {
+        if attempt > 1 {
+            sleep(AFTER_ERROR).await;
+        }
+        if node.read_validators(network, ended, keys).await.is_err() {
+            continue;
+        }
+
+        let node = &*node;
+        let read = async |epoch| {
+            let answer = node.unchecked_liveness(epoch, keys).await;
+            answer.map(|answer| witness.add_sightings(epoch, number, &answer)).is_ok()
+        };
+        let (has_previous, has_present) = tokio::join!(read(present.saturating_sub(1)), read(present));
+        // A node can refuse the present epoch until it has its first block.
+        has_answer |= has_previous && node.is_sound;
+        if has_previous && has_present {
+            break;
+        }
+    }
+    has_answer
 }
 
 #[cfg(test)]

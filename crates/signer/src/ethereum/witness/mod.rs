@@ -25,6 +25,8 @@ use super::keys::Keys;
 use crate::config::{BeaconWitnessConfig, OnForeign};
 use account::{Accountant, Roster};
 use beacon::{Condition, PublicKeys};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use interlock_client::unix_seconds;
 use interlock_core::KeyId;
 use interlock_health::Standing;
@@ -339,12 +341,19 @@ async fn attested_twice(nodes: &[Beacon], epoch: u64, keys: &[KeyId]) -> Vec<Key
 }
 
 /// The file of a custom network lacks the time of slot 0, so a beacon node must report it.
+///
+/// `failed` lets keys begin without a look, so it is called only if each node has failed.
 async fn with_time(network: Network, nodes: &[Beacon], failed: impl Fn()) -> Network {
-    for node in nodes.iter().cycle().take_while(|_| network.time_of(EthereumEpoch::GENESIS).is_none()) {
-        match node.genesis_time(&network).await {
-            Ok(time) => return network.clone().with_genesis_time(time),
-            Err(error) => tracing::warn!("witness: no genesis time from {}: {error}", node.client),
+    while network.time_of(EthereumEpoch::GENESIS).is_none() {
+        let ask = |node| Beacon::genesis_time(node, &network).map(move |answer| (node, answer));
+        let mut answers: FuturesUnordered<_> = nodes.iter().map(ask).collect();
+        while let Some((node, answer)) = answers.next().await {
+            match answer {
+                Ok(time) => return network.clone().with_genesis_time(time),
+                Err(error) => tracing::warn!("witness: no genesis time from {}: {error}", node.client),
+            }
         }
+
         failed();
         sleep(GENESIS_AGAIN).await;
     }

@@ -16,11 +16,17 @@ use tokio::time::Instant;
 
 /// A validator client waits for this read, and gives up after 3 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// One slot of mainnet: a client aggregates in the slot of its attestation.
+const AGGREGATE_WITHIN: Duration = Duration::from_secs(12);
 
 /// What the leader has last said about the start of a key.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Progress {
     Begun,
+    /// An attestation was refused for the first look. Its aggregate would look like a copy.
+    Looking {
+        until: Instant,
+    },
     /// Another signer can begin the key, so this is believed only `until` then.
     Waiting {
         history: History,
@@ -51,6 +57,7 @@ impl Witness {
         let decide = |history| start::decide(self.config.wait_epochs, history, &self.sight(key, true));
         match self.progress(key) {
             Some(Progress::Begun) => Ok(()),
+            Some(Progress::Looking { until }) if Instant::now() < until => Err(refusal(Wait::FirstLook)),
             None if self.config.wait_epochs.is_none() => Ok(()),
             Some(Progress::Waiting { history, until }) if Instant::now() < until => {
                 decide(history).map_err(refusal)
@@ -79,10 +86,12 @@ impl Witness {
         let record = ethereum_record_from_wire(&wire).map_err(|it| Refused::Unavailable(it.to_string()))?;
         let history = History::of(&record, network, self.last_approval.old_cluster_epoch);
         let has_answer = match look_for {
-            Some(key) => self.looks.ask(key, wire.version).await.ok_or_else(|| refusal(Wait::FirstLook))?,
-            None => true,
+            Some(key) => self.looks.ask(key, wire.version).await.ok_or(Wait::FirstLook),
+            None => Ok(true),
         };
-        let Err(wait) = start::decide(self.config.wait_epochs, history, &self.sight(key, has_answer)) else {
+        let decide =
+            |has_answer| start::decide(self.config.wait_epochs, history, &self.sight(key, has_answer));
+        let Err(wait) = has_answer.and_then(decide) else {
             self.progress.lock().remove(&key);
             return Ok(());
         };
@@ -91,8 +100,12 @@ impl Witness {
         if KeyState::from(&wire) != KeyState::Active {
             return Err(not_active());
         }
-        let until = Instant::now() + Duration::from_millis(network.epoch_ms());
-        self.progress.lock().insert(key, (described_at, Progress::Waiting { history, until }));
+        let now = Instant::now();
+        let progress = match wait {
+            Wait::FirstLook => Progress::Looking { until: now + AGGREGATE_WITHIN },
+            _ => Progress::Waiting { history, until: now + Duration::from_millis(network.epoch_ms()) },
+        };
+        self.progress.lock().insert(key, (described_at, progress));
         Err(refusal(wait))
     }
 

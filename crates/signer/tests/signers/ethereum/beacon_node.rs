@@ -42,6 +42,8 @@ pub(super) struct View {
     pub(super) slots_behind: u64,
     /// A path with one of these parts gets this status.
     pub(super) refused: Vec<(&'static str, u16)>,
+    /// The next request whose path has this part gets status 503.
+    pub(super) fails_once: Option<&'static str>,
     /// The present epoch. `None`: that of the clock.
     pub(super) epoch: Option<u64>,
     /// The answer to each request for liveness, instead of the true one.
@@ -111,6 +113,9 @@ async fn serve(stream: TcpStream, view: &interlock_host::Mutex<View>) -> std::io
 impl View {
     fn answer(&mut self, path: &str, body: &Value) -> Result<Value, u16> {
         self.asked.push(path.to_owned());
+        if self.fails_once.take_if(|part| path.contains(*part)).is_some() {
+            return Err(503);
+        }
         let texts =
             |list: &Value| serde_json::from_value::<BTreeSet<String>>(list.clone()).map_err(|_| 400_u16);
         let attests = |index: &str| !self.is_syncing && self.attesting.contains(&index.parse().unwrap());

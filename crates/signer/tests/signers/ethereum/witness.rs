@@ -46,6 +46,14 @@ fn vote(target: u64) -> Value {
     request
 }
 
+fn aggregate(world: &World) -> &Value {
+    let is_aggregate = |vector: &&Value| {
+        vector["name"].as_str().unwrap().contains("mainnet")
+            && vector["request"]["type"] == "AGGREGATE_AND_PROOF_V2"
+    };
+    &world.vectors.iter().find(is_aggregate).unwrap()["request"]
+}
+
 async fn wait_for_vote(signer: &EthereumSigner, number: usize, target: u64) {
     let signed = async {
         while status_of(signer, number, &vote(target)).await != 200 {
@@ -179,6 +187,65 @@ async fn a_node_that_hangs_delays_only_the_first_look() {
     assert!(statuses.contains(&200), "{statuses:?}");
 }
 
+async fn wait_for_copy(signer: &EthereumSigner, number: usize, vote: &Value) {
+    eventually("a refusal that names the copy", async || {
+        let (status, refusal) = sign(signer, &hex_key(number), vote).await;
+        assert_ne!(status, 200, "key {number}");
+        refusal.contains("find the copy").then_some(())
+    })
+    .await;
+}
+
+/// Bugs: a key began beside its copy if the only node that showed it failed once, was behind, or had hung before.
+#[tokio::test]
+async fn the_only_node_shows_its_copy_despite_each_bad_habit() {
+    let world = World::new().await;
+    let node = node().await;
+    let (alpha, vote) = after_its_only_round(&world, &[&node]).await;
+    node.view.lock().attesting.extend([1, 2]);
+
+    node.view.lock().fails_once = Some("syncing");
+    wait_for_copy(&alpha, 1, &vote).await;
+
+    node.view.lock().slots_behind = 8;
+    wait_for_copy(&alpha, 2, &vote).await;
+    node.view.lock().slots_behind = 0;
+
+    node.view.lock().liveness_takes = Duration::from_hours(1);
+    eventually("a missed look", async || (status_of(&alpha, 3, &vote).await == 200).then_some(())).await;
+    node.view.lock().liveness_takes = Duration::from_millis(1_500);
+    node.view.lock().attesting.insert(4);
+    wait_for_copy(&alpha, 4, &vote).await;
+}
+
+/// Bug: on a custom network, a key began without a look if the first node was down.
+#[tokio::test]
+async fn a_first_node_that_is_down_does_not_hide_the_copy_that_the_second_shows() {
+    let world = World::new().await;
+    world.remove(0);
+    world.add(0, NOTHING);
+    let (down, sound) = (node().await, node().await);
+    down.view.lock().refused = vec![("/", 503)];
+    sound.view.lock().attesting.insert(0);
+
+    let alpha = watching(&world, "alpha", &[&down, &sound], "").await;
+    wait_for_copy(&alpha, 0, &vote(epoch_now() + 100)).await;
+}
+
+/// Bug: the aggregate made the validator live, so the key waited for its own copy.
+#[tokio::test]
+async fn a_key_signs_no_aggregate_after_an_attestation_that_waited_for_its_first_look() {
+    let world = World::new().await;
+    let node = node().await;
+    let (alpha, vote) = after_its_only_round(&world, &[&node]).await;
+
+    node.view.lock().liveness_takes = Duration::from_secs(4);
+    for request in [&vote, aggregate(&world)] {
+        let (status, refusal) = sign(&alpha, &hex_key(1), request).await;
+        assert!(status == 412 && refusal.contains("first look"), "{status} {refusal}");
+    }
+}
+
 /// Requests during the outage leave local watermarks too, so the restored history alone would hide a copy.
 #[tokio::test]
 async fn a_restored_key_waits_only_if_it_was_live_after_the_loss_of_its_cluster() {
@@ -249,11 +316,7 @@ async fn a_new_key_waits_while_its_old_signer_runs() {
     wait_for_vote(&alpha, 1, 7).await;
     assert!(node.asked("liveness") >= 2);
     // An aggregate would make the validator live, so the wait would never end.
-    let is_aggregate = |vector: &&Value| {
-        vector["name"].as_str().unwrap().contains("mainnet")
-            && vector["request"]["type"] == "AGGREGATE_AND_PROOF_V2"
-    };
-    let aggregate = &world.vectors.iter().find(is_aggregate).unwrap()["request"];
+    let aggregate = aggregate(&world);
     for request in [&vote(7), aggregate] {
         let (status, refusal) = sign(&alpha, world.key(0), request).await;
         assert!(status == 412 && refusal.contains("not live for 2 epochs; so far 0"), "{status} {refusal}");
