@@ -25,8 +25,8 @@ const QUEUE_ENTRIES_MAX: usize = 64 * 1024;
 /// Most KiB of encoded commands that may wait for it.
 const QUEUE_KIB_MAX: u32 = 64 * 1024;
 /// The thread waits this long for more entries after it has applied all. Waking a thread costs more than applying an
-/// entry.
-const GATHER: Duration = Duration::from_millis(50);
+/// entry. Each other job ends the wait, and so does a queue that is half full.
+const GATHER: Duration = Duration::from_millis(500);
 
 /// The log position and chain that both copies must have for a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -120,7 +120,8 @@ impl Shadow {
 
     async fn send(&self, job: Job) -> Result<(), FatalError> {
         let sender = self.sender.as_ref().ok_or_else(|| self.gone())?;
-        let can_wait = matches!(job, Job::Apply(..));
+        let has_room = self.room.available_permits() > QUEUE_KIB_MAX as usize / 2;
+        let can_wait = has_room && matches!(job, Job::Apply(..));
         sender.send(job).await.map_err(|_| self.gone())?;
         if !can_wait {
             self.worker.iter().for_each(Worker::wake);

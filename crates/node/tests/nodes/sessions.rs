@@ -22,6 +22,7 @@ struct Session {
     whole_keys_can_wait: bool,
     hears_leader: bool,
     report: Option<v1::SignerReport>,
+    keys: Vec<v1::KeyHealth>,
     acks: Vec<v1::HeartbeatAck>,
     /// The heights of the approvals in updates.
     heights: Vec<u64>,
@@ -37,6 +38,7 @@ impl Session {
             whole_keys_can_wait: false,
             hears_leader: false,
             report: None,
+            keys: Vec::new(),
             acks: Vec::new(),
             heights: Vec::new(),
         }
@@ -53,6 +55,7 @@ impl Session {
             whole_keys_can_wait,
             hears_leader,
             report,
+            keys: std::mem::take(&mut self.keys),
             ..Default::default()
         };
         self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
@@ -127,6 +130,29 @@ async fn approvals_travel_with_the_next_answer_unless_the_signer_needs_them_imme
     for session in &mut sessions {
         session.read_until(|it| it.heights.last() == Some(&11)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_signature_of_a_holder_causes_no_message_to_it() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    let mut session = Session::of(alpha.sessions.remove(cluster.leader().await));
+    session.ask_for_ack().await;
+    session.acks.clear();
+
+    for height in 1..=20 {
+        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 0)).await);
+        let signed = Some(v1::CometbftPosition { height, round: 0, step: v1::Step::Prevote.into() });
+        let key_id = key.clone();
+        session.keys =
+            vec![v1::KeyHealth { key_id, fit: true, node_connected: true, signed, ..Default::default() }];
+        session.beat(true).await;
+    }
+    session.ask_for_ack().await;
+    // The update about the lease may come late.
+    assert!(session.heights.len() <= 1 + session.acks.len(), "{:?}", session.heights);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

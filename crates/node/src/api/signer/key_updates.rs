@@ -82,6 +82,11 @@ impl KeyUpdates {
         inbox.change_keys(added, removed);
     }
 
+    /// Whether the last update said that this process has the lease.
+    pub(super) fn is_holder(&self, key: KeyId) -> bool {
+        self.sent.last(key).is_some_and(|last| last.holder.as_ref() == Some(&self.own))
+    }
+
     pub(super) fn is_only_standby(&self) -> bool {
         self.signing_keys == 0
     }

@@ -205,6 +205,8 @@ impl Session {
         for (key, change) in changes {
             let can_wait = match change {
                 Change::Approval => self.can_wait(key),
+                // The holder has made this signature itself.
+                Change::Signature if self.key_updates.is_holder(key) => self.can_wait(key),
                 Change::Signature => self.can_wait(key) && leader_tells,
                 Change::Any => false,
             };

@@ -5,35 +5,35 @@
 //! useless. Therefore a request without entries waits a moment. If a request with entries follows, only that one is
 //! sent. Invariants: requests keep their order, and a request is dropped only if the next one repeats its content. The
 //! first request of a stream may be a question about the follower's log, so it is sent immediately. If openraft repeats
-//! a request during such a search, the repetition is sent too.
+//! a request during such a search, the repetition is sent too. The notice of a sync never waits, because an approval
+//! waits for it.
 
+use crate::consensus::raft::syncs::Announced;
 use futures::{Stream, StreamExt as _, stream};
-use interlock_store::TypeConfig;
-use openraft::raft::AppendEntriesRequest;
 use std::time::Duration;
 
 /// Longest time that the announcement of a commit waits for entries. This does not delay approvals, because the leader
 /// answers them. It may delay a read at a follower.
 const PATIENCE: Duration = Duration::from_millis(2);
 
-type Append = AppendEntriesRequest<TypeConfig>;
-
-/// Returns `first` and the requests of `input`, without announcements that are followed by entries.
-pub(super) fn with_entries<S>(first: Append, input: S) -> impl Stream<Item = Append> + Send + Unpin + 'static
+/// Returns the requests of `input`, without announcements that are followed by entries.
+pub(super) fn with_entries<S>(input: S) -> impl Stream<Item = Announced> + Send + Unpin + 'static
 where
-    S: Stream<Item = Append> + Send + Unpin + 'static,
+    S: Stream<Item = Announced> + Send + Unpin + 'static,
 {
-    let state = (input.fuse(), Some(first));
-    stream::unfold(state, async |(mut input, held_back): (_, Option<Append>)| {
-        if let Some(held_back) = held_back {
+    let has_entries = |(request, _): &Announced| !request.entries.is_empty();
+    let state = (input.enumerate().fuse(), None);
+    stream::unfold(state, move |(mut input, held_back)| async move {
+        if let Some((_, held_back)) = held_back {
             return Some((held_back, (input, None)));
         }
-        let request = input.next().await?;
-        if !request.entries.is_empty() {
+        let (number, request) = input.next().await?;
+        let (_, sync) = &request;
+        if number == 0 || has_entries(&request) || sync.is_some() {
             return Some((request, (input, None)));
         }
         match tokio::time::timeout(PATIENCE, input.next()).await {
-            Ok(Some(next)) if !next.entries.is_empty() => Some((next, (input, None))),
+            Ok(Some((_, next))) if has_entries(&next) => Some((next, (input, None))),
             Ok(next) => Some((request, (input, next))),
             Err(_) => Some((request, (input, None))),
         }
@@ -45,31 +45,33 @@ where
 mod tests {
     use super::*;
     use interlock_store::{Entry, LeaderId, LogId, Payload, Vote};
+    use openraft::raft::AppendEntriesRequest;
     use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
     use tokio::time::Instant;
     use tokio_stream::wrappers::UnboundedReceiverStream;
 
     const LEADER: LeaderId = LeaderId { term: 1, node_id: 1 };
 
-    fn request(entries: &[u64], committed: u64) -> Append {
+    fn request(entries: &[u64], committed: u64) -> Announced {
         let entry = |index: &u64| Entry { log_id: LogId::new(LEADER, *index), payload: Payload::Blank };
-        AppendEntriesRequest {
+        let request = AppendEntriesRequest {
             vote: Vote { leader_id: LEADER, committed: true },
             prev_log_id: None,
             entries: entries.iter().map(entry).collect(),
             leader_commit: Some(LogId::new(LEADER, committed)),
-        }
+        };
+        (request, None)
     }
 
     fn stream_of(
-        requests: Vec<Append>,
-    ) -> (UnboundedSender<Append>, impl Stream<Item = (usize, u64)> + Unpin) {
+        requests: Vec<Announced>,
+    ) -> (UnboundedSender<Announced>, impl Stream<Item = (usize, u64)> + Unpin) {
         let (asks, asked) = unbounded_channel();
-        let mut requests = requests.into_iter();
-        let first = requests.next().unwrap();
-        requests.for_each(|request| asks.send(request).unwrap());
-        let said = |request: Append| (request.entries.len(), request.leader_commit.unwrap().index());
-        (asks, with_entries(first, UnboundedReceiverStream::new(asked)).map(said))
+        for request in requests {
+            asks.send(request).unwrap();
+        }
+        let said = |(request, _): Announced| (request.entries.len(), request.leader_commit.unwrap().index());
+        (asks, with_entries(UnboundedReceiverStream::new(asked)).map(said))
     }
 
     #[tokio::test(start_paused = true)]
@@ -97,13 +99,22 @@ mod tests {
         assert_eq!(sent.next().await, None);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn the_notice_of_a_sync_does_not_wait() {
+        let notice = (request(&[], 3).0, Some(LogId::new(LEADER, 4)));
+        let (_asks, sent) = stream_of(vec![request(&[4], 3), notice]);
+        let started = Instant::now();
+        assert_eq!(sent.take(2).collect::<Vec<_>>().await, [(1, 3), (0, 3)]);
+        assert_eq!(started.elapsed(), Duration::ZERO);
+    }
+
     /// Openraft repeats a request without entries while it searches for the last common log entry of a returning
     /// follower. Bug: the code waited until a different request came, which never happened. After a restart in the
     /// middle of a membership change, no leader could make progress.
     #[tokio::test(start_paused = true)]
     async fn a_question_that_is_repeated_for_ever_is_asked() {
         let same = stream::repeat_with(|| request(&[], 7));
-        let asked = with_entries(request(&[], 7), same).take(100).collect::<Vec<_>>();
+        let asked = with_entries(same).take(100).collect::<Vec<_>>();
         assert_eq!(asked.await.len(), 100);
     }
 }

@@ -91,8 +91,9 @@ impl Peer {
             return self.heartbeat(first).await;
         }
         let (notices, synced) = (Arc::clone(&self.peers.sync_notices), self.peers.flushed.synced());
-        let input = syncs::announce(announce::with_entries(first, input), notices, self.target, synced);
-        let answers = self.open(Lane::Log, input).await?;
+        let input = syncs::announce(stream::iter([first]).chain(input), notices, self.target, synced);
+        // This comes last, so that a notice that no one needs starts no timer.
+        let answers = self.open(Lane::Log, announce::with_entries(input)).await?;
         Ok(Box::pin(stream::unfold(Some(answers), next_answer)))
     }
 
