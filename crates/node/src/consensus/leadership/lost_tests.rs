@@ -1,11 +1,14 @@
 //! The timers of elections are off here. So only the loss of a leader or a transfer can begin a new term.
 
+use super::BEHIND_ENTRIES_MAX;
 use super::lost::{Orphan, successor, until_silent};
 use crate::RunningNode;
 use crate::config::{NodeConfig, PeerOverride};
 use crate::consensus::raft::PeerAsker;
+use crate::placement::testing::{KEY, holder, intent, position};
 use crate::test_nodes::{eventually, nodes_with};
-use interlock_store::{GuardNode, LeaderId, LogId, Membership};
+use interlock_core::{Action, ClusterId, Command, Epoch};
+use interlock_store::{Batch, GuardNode, LeaderId, LogId, Membership};
 use interlock_testkit::NodeFiles;
 use interlock_testkit::link::Link;
 use openraft::async_runtime::WatchReceiver as _;
@@ -190,6 +193,27 @@ async fn a_leader_whose_links_drop_large_packets_gives_way_and_is_named() {
         problems.iter().any(|problem| problem.text == expected).then_some(())
     };
     eventually("the links in the health", is_named).await;
+    cluster.stop().await;
+}
+
+/// Bug: the transfer failed, because no follower could catch up. The heartbeats prevented an election.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_whose_large_entries_reach_no_follower_lets_the_others_elect() {
+    let cluster = Linked::start(3).await;
+    let old = cluster.leader;
+    let own_links = cluster.links.iter().filter(|((from, to), _)| [*from, *to].contains(&old));
+    own_links.for_each(|(_, link)| link.limit_writes(4_000));
+
+    let action = Action::Approve { holder: holder("alpha", 1), epoch: Epoch(1), intent: intent(position(5)) };
+    let command = Command { cluster: ClusterId([1; 16]), key: KEY, action };
+    for _ in 0..=BEHIND_ENTRIES_MAX {
+        let batch = Batch::new(vec![command.clone(); 64]).unwrap();
+        cluster.nodes[&old].raft.client_write_ff(batch, None).await.unwrap();
+    }
+    cluster.nodes.values().for_each(|node| node.raft.runtime_config().elect(true));
+
+    let replaced = async || agreed(&cluster.nodes).filter(|(leader, _)| *leader != old);
+    eventually("another leader", replaced).await;
     cluster.stop().await;
 }
 

@@ -53,9 +53,9 @@ pub(crate) enum TransferError {
     #[error("node {to} is not a voter; the voters are {}", listed(voters))]
     NotAVoter { to: u64, voters: Vec<u64> },
     #[error(
-        "node {to} cannot lead now: its last answer came {} ms ago (at most {silent_max_ms}), and it is {} entries \
+        "node {to} cannot lead now: its last answer came {} ms ago{}, and it is {} entries \
          behind (at most {BEHIND_ENTRIES_MAX})",
-        known(*.silent_ms), known(*.behind)
+        known(*.silent_ms), limit(*.silent_max), known(*.behind)
     )]
     NotReady {
         to: u64,
@@ -64,7 +64,7 @@ pub(crate) enum TransferError {
         /// Time since its last answer. `None`: it has never answered.
         silent_ms: Option<u64>,
         /// Longest allowed time since the last answer.
-        silent_max_ms: u64,
+        silent_max: Duration,
     },
     #[error("no other voter is reachable and caught up")]
     NoCandidate,
@@ -78,6 +78,10 @@ pub(crate) enum TransferError {
 
 fn known(number: Option<u64>) -> String {
     number.map_or_else(|| "an unknown number of".to_owned(), |number| number.to_string())
+}
+
+fn limit(time: Duration) -> String {
+    if time == Duration::MAX { String::new() } else { format!(" (at most {})", millis(time)) }
 }
 
 /// The leader of `term` has asked this node to replace it, or this node has lost it.
@@ -266,7 +270,7 @@ fn choose(
         to,
         behind: behind(metrics).get(&to).copied(),
         silent_ms: silence(metrics).get(&to).map(|silent| millis(*silent)),
-        silent_max_ms: millis(silent_max),
+        silent_max,
     })
 }
 

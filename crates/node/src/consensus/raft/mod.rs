@@ -32,7 +32,7 @@ pub(crate) use ask::PeerAsker;
 pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;
 pub(crate) use peers::{PeerHealth, Peers};
-pub(crate) use quorum_loss::watch_quorum;
+pub(crate) use quorum_loss::{pause_for_election, watch_quorum};
 pub(crate) use roles::{Roles, watch_roles};
 pub(crate) use syncs::SyncNotices;
 pub(crate) use tasks::{follow_members, join, limit_log, save_marks};

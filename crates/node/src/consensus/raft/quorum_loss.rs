@@ -3,24 +3,30 @@
 //! A follower grants no vote while it gets messages of a leader. With five voters, the others may need that vote.
 //! openraft's `quorum_loss_probe_interval` is not used: it pauses as soon as the lease ends. Then each short stall
 //! would cost an election.
+//!
+//! A leader whose entries reach no quorum pauses too. It cannot transfer its role, because no voter catches up.
 
 use crate::consensus::membership::silence;
 use crate::consensus::raft::{Peers, Roles};
+use interlock_host::Mutex;
 use interlock_store::{Membership, Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::time::Instant;
 use tonic::Status;
 
 /// The length of a pause, in leases. A follower waits for one lease, then for an election timeout, which is not longer.
 /// The third is for the election.
-const PAUSE_LEASES: u128 = 3;
+const PAUSE_LEASES: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct QuorumLoss {
     is_paused: AtomicBool,
+    /// The end of a pause of [`pause_for_election`].
+    gives_way_until: Mutex<Option<Instant>>,
 }
 
 impl QuorumLoss {
@@ -38,18 +44,34 @@ impl QuorumLoss {
     /// So it still notices a quorum that returns.
     fn record(&self, without_quorum: Duration, lease: Duration) {
         let leases = without_quorum.as_millis().checked_div(lease.as_millis()).unwrap_or(0);
-        self.is_paused.store(!leases.is_multiple_of(1 + PAUSE_LEASES), Ordering::Relaxed);
+        self.is_paused.store(!leases.is_multiple_of(u128::from(1 + PAUSE_LEASES)), Ordering::Relaxed);
     }
 
     /// Fails during a pause.
     pub(super) fn check(&self) -> Result<(), Status> {
-        if self.is_paused.load(Ordering::Relaxed) {
+        let gives_way = self.gives_way_until.lock().is_some_and(|until| Instant::now() < until);
+        if gives_way || self.is_paused.load(Ordering::Relaxed) {
             return Err(Status::unavailable(
                 "this leader has no quorum, and pauses so that others can elect",
             ));
         }
         Ok(())
     }
+}
+
+/// Pauses once, if the other voters that answer could elect a leader without this one. Returns whether it does.
+pub(crate) fn pause_for_election(raft: &Raft, peers: &Peers) -> bool {
+    let lease = Duration::from_millis(raft.config().election_timeout_max);
+    let metrics = raft.metrics().borrow_watched().clone();
+    let silence = silence(&metrics);
+    let answers = |id: &&u64| **id != metrics.id && silence.get(id).is_some_and(|silent| *silent <= lease);
+
+    let mut configs = metrics.membership_config.membership().get_joint_config().iter();
+    let can_elect = configs.all(|voters| 2 * voters.iter().filter(answers).count() > voters.len());
+    if can_elect {
+        *peers.quorum_loss.gives_way_until.lock() = Some(Instant::now() + lease * PAUSE_LEASES);
+    }
+    can_elect
 }
 
 /// Begins and ends the pauses, until openraft has stopped. It sleeps while no pause can be necessary.
