@@ -181,6 +181,13 @@ impl Channels {
         self.nodes.borrow().get(&node_id).map(|node| node.address.get())
     }
 
+    /// Waits at most `limit` until the name of one node has an address.
+    pub async fn wait_for_any_address(&self, limit: Duration) {
+        let addresses: Vec<String> = self.node_ids().filter_map(|id| self.address(id)).collect();
+        let hosts = addresses.iter().filter_map(|address| Some(host_and_port(address)?.0));
+        interlock_host::wait_for_any_address(Vec::from_iter(hosts), limit).await;
+    }
+
     /// When the current certificate expires, in seconds since 1970; `None` without encryption.
     pub(crate) fn certificate_expires_at(&self) -> Option<i64> {
         let expiries = self.tls.as_ref()?.status().expiries;

@@ -27,6 +27,7 @@ mod worker;
 pub use blocking::try_blocking;
 pub use mailbox::Silence;
 pub use mutex::Mutex;
+pub use names::wait_for_any_address;
 pub use net::listen;
 #[cfg(feature = "simulation")]
 pub use simulation::items::*;

@@ -5,6 +5,8 @@
 
 use crate::Mutex;
 use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
@@ -27,10 +29,21 @@ enum Answer {
     Unknown(String),
 }
 
+/// Whether a connection checks who answers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Peer {
+    /// It keeps the last address of an absent name. If a private name server is down, a public one denies the name.
+    Verified,
+    /// Another machine may have got the address of an absent name, and must not get our secrets.
+    Unverified,
+}
+
 #[derive(Debug, Default)]
 struct Name {
-    /// Of the last lookup that a name server has answered.
+    /// Of the last lookup that has found addresses.
     known: Vec<IpAddr>,
+    /// A name server has said since then that there is none.
+    is_absent: bool,
     /// Why the last lookup found nothing.
     failure: Option<String>,
     running_since: Option<Instant>,
@@ -50,7 +63,7 @@ impl Names {
     }
 
     /// Waits at most `limit` for a name whose addresses are unknown.
-    pub(crate) async fn resolve(&self, host: &str, limit: Duration) -> io::Result<Vec<IpAddr>> {
+    pub(crate) async fn resolve(&self, host: &str, peer: Peer, limit: Duration) -> io::Result<Vec<IpAddr>> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
         }
@@ -58,14 +71,14 @@ impl Names {
         let began = self.start_lookup(host, &name)?;
 
         let until =
-            if name.borrow().known.is_empty() { Instant::now() + limit } else { began + NEW_ANSWER_WAIT };
+            if name.borrow().has_address(peer) { began + NEW_ANSWER_WAIT } else { Instant::now() + limit };
         let mut changes = name.subscribe();
         let has_ended =
             timeout_at(until, changes.wait_for(|name| name.running_since != Some(began))).await.is_ok();
 
         let name = name.borrow();
         match &name.failure {
-            _ if !name.known.is_empty() => Ok(name.known.clone()),
+            _ if name.has_address(peer) => Ok(name.known.clone()),
             Some(failure) if has_ended => {
                 Err(io::Error::other(format!("the lookup of {host} failed: {failure}")))
             }
@@ -74,6 +87,12 @@ impl Names {
                 began.elapsed().as_millis()
             ))),
         }
+    }
+
+    async fn wait_for_any<'a>(&self, hosts: impl IntoIterator<Item = &'a str>, limit: Duration) {
+        let lookups = hosts.into_iter().map(|host| self.resolve(host, Peer::Verified, limit));
+        let mut lookups: FuturesUnordered<_> = lookups.collect();
+        while let Some(Err(_)) = lookups.next().await {}
     }
 
     /// Returns when the running lookup began. It has its own thread, because a process that ends waits for the threads
@@ -100,14 +119,23 @@ impl Names {
 }
 
 impl Name {
+    fn has_address(&self, peer: Peer) -> bool {
+        !self.known.is_empty() && (peer == Peer::Verified || !self.is_absent)
+    }
+
     fn finish(&mut self, answer: Answer) {
         self.running_since = None;
         match answer {
-            Answer::Addresses(addresses) => (self.known, self.failure) = (addresses, None),
-            Answer::Absent(failure) => (self.known, self.failure) = (Vec::new(), Some(failure)),
+            Answer::Addresses(addresses) => *self = Self { known: addresses, ..Self::default() },
+            Answer::Absent(failure) => (self.is_absent, self.failure) = (true, Some(failure)),
             Answer::Unknown(failure) => self.failure = Some(failure),
         }
     }
+}
+
+/// Returns when one of these names has an address, all lookups have failed, or `limit` has passed.
+pub async fn wait_for_any_address<'a>(hosts: impl IntoIterator<Item = &'a str>, limit: Duration) {
+    NAMES.wait_for_any(hosts, limit).await;
 }
 
 fn ask_system(host: &str) -> Answer {
@@ -140,7 +168,8 @@ mod tests {
         vec![IpAddr::from([192, 0, 2, number])]
     }
 
-    /// Bug: each lookup took 5 s, and its caller gave up after 1 s. So a signer never connected.
+    /// Bugs: each lookup took 5 s, and its caller gave up after 1 s. So a signer never connected. A second name server
+    /// that lacked the names of the guard nodes ended their connections.
     ///
     /// Each sequence of three late answers is tried.
     #[tokio::test]
@@ -152,42 +181,63 @@ mod tests {
             Answer::Unknown("dead".to_owned()),
         ];
         let sequences = (0..64).map(|number: usize| [number / 16, number / 4 % 4, number % 4]);
-        let run = async |sequence: [usize; 3]| {
+        let cases = sequences.flat_map(|sequence| [(sequence, Peer::Verified), (sequence, Peer::Unverified)]);
+        let run = async |(sequence, peer): ([usize; 3], Peer)| {
             let (names, answers) = names();
             let mut expected = None;
             for answer in sequence.map(|index| all[index].clone()) {
                 for _ in 0..2 {
-                    assert_eq!(names.resolve("guard", SHORT).await.ok(), expected, "{sequence:?}");
+                    assert_eq!(names.resolve("guard", peer, SHORT).await.ok(), expected, "{sequence:?}");
                 }
                 match &answer {
                     Answer::Addresses(addresses) => expected = Some(addresses.clone()),
-                    Answer::Absent(_) => expected = None,
-                    Answer::Unknown(_) => {}
+                    Answer::Absent(_) if peer == Peer::Unverified => expected = None,
+                    Answer::Absent(_) | Answer::Unknown(_) => {}
                 }
                 answers.send(answer).unwrap();
                 let mut name = names.names.lock()["guard"].subscribe();
                 name.wait_for(|name| name.running_since.is_none()).await.unwrap();
             }
-            assert_eq!(names.resolve("guard", SHORT).await.ok(), expected, "{sequence:?}");
+            assert_eq!(names.resolve("guard", peer, SHORT).await.ok(), expected, "{sequence:?}");
         };
-        futures::future::join_all(sequences.map(run)).await;
+        futures::future::join_all(cases.map(run)).await;
+    }
+
+    /// Bug: while the first name server was dead, each command gave up before the second one answered.
+    #[tokio::test]
+    async fn a_process_waits_for_its_first_address_only() {
+        let (names, answers) = names();
+        let answer = async {
+            tokio::time::sleep(SHORT * 10).await;
+            answers.send(Answer::Addresses(address(1))).unwrap();
+        };
+        let connect = async {
+            names.wait_for_any(["guard"], LONG).await;
+            names.resolve("guard", Peer::Verified, Duration::ZERO).await.unwrap()
+        };
+        assert_eq!(tokio::join!(connect, answer).0, address(1));
+
+        let with_silent_name = names.wait_for_any(["silent", "192.0.2.2"], LONG * 2);
+        tokio::time::timeout(LONG, with_silent_name).await.unwrap();
     }
 
     #[tokio::test]
     async fn each_error_names_the_lookup() {
         let (names, answers) = names();
-        let late = names.resolve("guard", SHORT).await.unwrap_err().to_string();
+        let late = names.resolve("guard", Peer::Unverified, SHORT).await.unwrap_err().to_string();
         assert!(late.starts_with("the lookup of guard has no answer after"), "{late}");
 
         let answer = async { answers.send(Answer::Absent("why".to_owned())).unwrap() };
-        let (absent, ()) = tokio::join!(biased; names.resolve("guard", LONG), answer);
+        let (absent, ()) = tokio::join!(biased; names.resolve("guard", Peer::Unverified, LONG), answer);
         assert_eq!(absent.unwrap_err().to_string(), "the lookup of guard failed: why");
     }
 
     #[tokio::test]
     async fn the_system_knows_this_machine_and_an_address_needs_no_lookup() {
-        assert!(NAMES.resolve("localhost", LONG).await.unwrap().iter().all(IpAddr::is_loopback));
-        assert_eq!(names().0.resolve("192.0.2.1", SHORT).await.unwrap(), address(1));
+        assert!(
+            NAMES.resolve("localhost", Peer::Unverified, LONG).await.unwrap().iter().all(IpAddr::is_loopback)
+        );
+        assert_eq!(names().0.resolve("192.0.2.1", Peer::Unverified, SHORT).await.unwrap(), address(1));
     }
 
     /// Bug: while the name servers did not answer, each command and each stop of a service took 10 seconds.
@@ -195,7 +245,7 @@ mod tests {
     fn a_lookup_that_hangs_does_not_hold_up_the_end_of_the_process() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (names, _silent_server) = names();
-        runtime.block_on(names.resolve("guard", SHORT)).unwrap_err();
+        runtime.block_on(names.resolve("guard", Peer::Unverified, SHORT)).unwrap_err();
         let began = std::time::Instant::now();
         runtime.shutdown_timeout(LONG);
         assert!(began.elapsed() < Duration::from_secs(20));

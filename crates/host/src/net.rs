@@ -1,6 +1,6 @@
 //! Listeners and connections.
 
-use crate::names::NAMES;
+use crate::names::{NAMES, Peer};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use rustix::io::Errno;
@@ -57,7 +57,16 @@ impl Stream {
     /// Connects to a host by name or literal address. The caller gives up after `patience`. A lookup fails a little
     /// earlier, so that the error names it.
     pub async fn connect(host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
-        let addresses = NAMES.resolve(host, patience * 9 / 10).await?;
+        Self::connect_to(Peer::Unverified, host, port, patience).await
+    }
+
+    /// The same for a caller that sends nothing before it has checked the certificate of the peer.
+    pub async fn connect_to_verify(host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
+        Self::connect_to(Peer::Verified, host, port, patience).await
+    }
+
+    async fn connect_to(peer: Peer, host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
+        let addresses = NAMES.resolve(host, peer, patience * 9 / 10).await?;
         let addresses = addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect();
         connect_to_any(addresses, TcpStream::connect).await.map(Stream)
     }

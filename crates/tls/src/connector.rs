@@ -102,7 +102,7 @@ impl Connector {
         let (host, port) =
             host_and_port(&address).ok_or_else(|| invalid("the address has no host or no port"))?;
 
-        let stream = Stream::connect(host, port, CONNECT_TIMEOUT).await?;
+        let stream = Stream::connect_to_verify(host, port, CONNECT_TIMEOUT).await?;
         stream.set_nodelay(true)?;
         if let Some(limit) = self.unconfirmed_max {
             stream.set_unconfirmed_max(limit)?;

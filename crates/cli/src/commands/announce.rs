@@ -96,7 +96,7 @@ pub(crate) async fn run(args: &AnnounceArgs) -> Result<(), CliError> {
     reason(&text)?;
     let duration_ms = args.remaining_ms.unwrap_or(args.duration_ms);
     let change = if args.end { Change::End(v1::Nothing {}) } else { Change::DurationMs(duration_ms) };
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
 
     let mut view = ChangedView::default();
     for (about, subject) in subjects(&client, args).await? {

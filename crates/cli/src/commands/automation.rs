@@ -45,7 +45,7 @@ pub(crate) async fn run(command: &AutomationCommand) -> Result<(), CliError> {
 
 async fn set(args: &AutomationArgs, resumed_or_paused: Change, done: &str) -> Result<(), CliError> {
     reason(&args.reason)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     // `other_pause` is a pause that remains after this change.
     let (subject, expected_version, whom, other_pause) = match &args.name {
         Some(name) => {

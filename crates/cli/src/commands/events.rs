@@ -60,7 +60,7 @@ struct EventView<'a> {
 }
 
 pub(crate) async fn run(args: &EventsArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = find_key(&client, args.key.as_deref()).await?.map(|key| key.0.to_vec());
     let mut request =
         v1::EventsRequest { since_log_index: args.since_index, key_id: key, follow: args.follow };

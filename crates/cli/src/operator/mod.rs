@@ -38,6 +38,8 @@ pub struct OperatorArgs {
 
 /// How long a command looks for a leader: longer than an election takes.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The system asks each name server for 5 s. So the third one answers within this time.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 /// An export must also work without a quorum.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -59,14 +61,16 @@ pub fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, OperatorConfi
     Ok((file, config))
 }
 
-/// Connects to the guard nodes of the configuration, and to the members of their cluster. Must be called inside the
-/// runtime.
-pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
+/// Connects to the guard nodes of the configuration, and to the members of their cluster.
+pub async fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
     let (file, config) = operator_config(args)?;
     // Operators copy secrets to this directory themselves.
     crate::base::git_ignore::protect(interlock_disk::directory_of(file.path()));
     let members = MemberFile::beside(file.path(), output::note);
-    let client = OperatorClient::new(channels(&file, &config)?.following(None, Some(members)), PATIENCE);
+    let channels = channels(&file, &config)?.following(None, Some(members));
+    // A dead name server would use up the time of the first call.
+    channels.wait_for_any_address(LOOKUP_TIMEOUT).await;
+    let client = OperatorClient::new(channels, PATIENCE);
 
     // No command waits for a guard node that is down. One that ends first leaves this to the next command.
     let exchanging = client.clone();

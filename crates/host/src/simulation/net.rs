@@ -47,6 +47,13 @@ impl Stream {
         connected.map(Self::Simulated)
     }
 
+    pub async fn connect_to_verify(host: &str, port: u16, patience: Duration) -> io::Result<Stream> {
+        if is_inside() {
+            return Self::connect(host, port, patience).await;
+        }
+        real::Stream::connect_to_verify(host, port, patience).await.map(Self::Real)
+    }
+
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
         match self {
             Self::Real(stream) => stream.set_nodelay(nodelay),

@@ -30,7 +30,7 @@ pub(crate) async fn run(command: &AuditCommand) -> Result<(), CliError> {
 }
 
 async fn tail(args: &AuditTailArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = find_key(&client, args.key.as_deref()).await?;
     let node = match args.node {
         Some(node) => node,
@@ -83,14 +83,14 @@ fn show(format: OutputFormat, records: Vec<v1::AuditRecord>, with_header: bool) 
 async fn verify(args: &AuditSourceArgs, file: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
     let verification = match file {
         Some(file) => Verification::of_file(file, output::note)?,
-        None => Verification::of_source(&mut open(args)?).await?,
+        None => Verification::of_source(&mut open(args).await?).await?,
     };
     output::show(format, &verification.view(), VerifyView::render)?;
     Ok(verification.require_intact()?)
 }
 
 async fn export(args: &AuditExportArgs) -> Result<(), CliError> {
-    let mut source = open(&args.source)?;
+    let mut source = open(&args.source).await?;
     let kind = if args.events { TrailKind::Events } else { TrailKind::Records };
     let destination = match &args.append {
         Some(path) => Destination::File(path),
@@ -104,10 +104,10 @@ async fn export(args: &AuditExportArgs) -> Result<(), CliError> {
     Ok(require_undamaged(&damage)?)
 }
 
-fn open(args: &AuditSourceArgs) -> Result<Source, CliError> {
+async fn open(args: &AuditSourceArgs) -> Result<Source, CliError> {
     Ok(match &args.data_dir {
         Some(directory) => Source::of_directory(directory)?,
-        None => Source::Node { client: connect(&args.operator)?, id: args.node },
+        None => Source::Node { client: connect(&args.operator).await?, id: args.node },
     })
 }
 

@@ -25,7 +25,7 @@ async fn read(args: &AuditReportArgs) -> Result<Report, CliError> {
     let report = match &args.file {
         Some(file) => Report::of_file(file, period, choices.clone(), output::note)?,
         None => {
-            let mut source = open(&args.source)?;
+            let mut source = open(&args.source).await?;
             let mut only = choices.clone();
             let mut keys = Vec::new();
             if let Source::Node { client, .. } = &source {

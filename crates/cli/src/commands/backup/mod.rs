@@ -132,7 +132,7 @@ async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
         let problem = "it is not a directory; create it, or mount its disk".to_owned();
         return Err(wrong_argument("--dir", &missing.display().to_string(), problem));
     }
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let in_series = args.dir.as_ref().map(|dir| dir.join(series::name(OffsetDateTime::now_utc())));
     let Some(path) = in_series.as_ref().or(args.out.as_ref()) else {
         unreachable!("clap requires --out or --dir")

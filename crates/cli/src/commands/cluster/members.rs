@@ -43,7 +43,7 @@ struct ChangeView {
 }
 
 pub(crate) async fn show(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
-    output::show(format, &read(connect(operator)?.members().await?)?, render)
+    output::show(format, &read(connect(operator).await?.members().await?)?, render)
 }
 
 pub(super) fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember {
@@ -53,7 +53,7 @@ pub(super) fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember
 
 /// `node_id` is the node that may have to catch up.
 pub(super) async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let mut has_committed = false;
     let changed = async {
         let stage = steps(&client, &goal, node_id, args, &mut has_committed).await?;

@@ -46,7 +46,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<(), CliError> {
 }
 
 async fn transfer(operator: &OperatorArgs, to: Option<u64>, format: OutputFormat) -> Result<(), CliError> {
-    let (leader, already) = connect(operator)?.transfer_leader(to).await?;
+    let (leader, already) = connect(operator).await?.transfer_leader(to).await?;
     let what = if already { "was the leader already" } else { "is the leader now" };
     output::show(format, &transferred(to, leader, already)?, |_| format!("node {leader} {what}\n"))
 }

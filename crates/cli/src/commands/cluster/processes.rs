@@ -52,7 +52,7 @@ impl From<v1::Process> for ProcessView {
 }
 
 pub(super) async fn show(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
-    let answer = connect(operator)?.list_fleet(v1::ListFleetRequest::default()).await?;
+    let answer = connect(operator).await?.list_fleet(v1::ListFleetRequest::default()).await?;
     let views: Vec<ProcessView> = answer.processes.into_iter().map(ProcessView::from).collect();
     let titles = ["PROCESS", "HOST", "DIRECTORY", "VERSION", "SETTINGS", "CERTIFICATE DAYS", "STATE"];
     output::show(format, &views, |views| table(titles, views.iter().map(row)))

@@ -28,7 +28,7 @@ async fn raise_once(client: &OperatorClient, until: Instant, newest: bool) -> Re
 }
 
 pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> {
-    let operator = connect(&args.operator)?;
+    let operator = connect(&args.operator).await?;
     let until = Instant::now() + Duration::from_secs(args.wait);
     let mut rules = raise_once(&operator, until, args.newest).await?;
     let mut already = rules.already;

@@ -47,7 +47,7 @@ pub(super) async fn run(args: &ClusterRestartArgs) -> Result<(), CliError> {
         reason: args.reason.clone(),
         ..Default::default()
     };
-    let restart = Restart { args, client: connect(&args.operator)?, request, name };
+    let restart = Restart { args, client: connect(&args.operator).await?, request, name };
 
     if args.check {
         restart.wait_for_grant(StopStep::Check).await?;

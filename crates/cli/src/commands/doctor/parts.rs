@@ -146,7 +146,8 @@ async fn check_operator(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, 
 }
 
 async fn confirmed_cluster(operator: &OperatorArgs) -> Result<status::ClusterView, CliError> {
-    let cluster = status::ask(&operator::connect(operator)?, Duration::ZERO, status::Detail::Few).await?;
+    let cluster =
+        status::ask(&operator::connect(operator).await?, Duration::ZERO, status::Detail::Few).await?;
     cluster.confirm().map(|()| cluster)
 }
 

@@ -79,7 +79,7 @@ struct OneFailoverView {
 pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
     check_signers("--to", args.to.as_slice())?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     client.seek_leader().await;
     let key = read_key(&client, &args.name).await?;
     let Some(v1::Holder { signer: home, .. }) = holder_of(&key) else {

@@ -30,7 +30,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         (_, Some(signer)) => ("--allow", signer, Change::Resume(v1::Nothing {})),
         (None, None) => unreachable!("clap requires a key or one of these options"),
     };
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let list = client.list_keys().await?;
     let automation = list.automation.unwrap_or_default();
     if !automation.in_maintenance.contains(signer)

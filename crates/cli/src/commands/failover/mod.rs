@@ -78,7 +78,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     if let Some(how) = &args.fenced {
         argument("--fenced", how, interlock_core::Reason::parse(how))?;
     }
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     client.seek_leader().await;
     // `read_key` reports "no such key". The failover itself could only report a refusal.
     let key = read_key(&client, name).await?;

@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &KeyAddArgs) -> Result<(), CliError> {
     // Operators add thousands of Ethereum keys at once. For each of them, the check would read the list of all keys.
     let check =
         if args.key.protocol == ProtocolName::Ethereum { SignerCheck::Skip } else { SignerCheck::Ask };
-    let change = addition.add(&connect(&args.operator)?, check).await?;
+    let change = addition.add(&connect(&args.operator).await?, check).await?;
 
     let view = ChangeView::of(Some(&args.key.name), &change);
     output::show(args.output, &view, |view| format!("{}\n", view.key_id))

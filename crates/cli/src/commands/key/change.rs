@@ -24,13 +24,13 @@ impl KeyReasonArgs {
     /// Checks the reason, connects, and reads the key.
     async fn read(&self) -> Result<(OperatorClient, v1::Key), CliError> {
         reason(&self.reason)?;
-        let client = connect(&self.operator)?;
+        let client = connect(&self.operator).await?;
         read_key(&client, &self.name).await.map(|key| (client, key))
     }
 }
 
 pub(crate) async fn freeze(args: &KeyReasonArgs) -> Result<(), CliError> {
-    let change = freeze_key(&connect(&args.operator)?, &args.name, &args.reason).await?;
+    let change = freeze_key(&connect(&args.operator).await?, &args.name, &args.reason).await?;
     show_change(args.output, &args.name, &change)
 }
 
@@ -173,7 +173,7 @@ pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
         let problem = "give --max-jump, --lock-rule, --window-heights, --lease-ttl or --shared";
         return Err(wrong_argument("key policy", &args.name, problem));
     }
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = read_key(&client, &args.name).await?;
     let PolicyFlags { max_jump, lock_rule, window_heights, lease_ttl, shared } = args.policy;
     let shared = shared.map_or(key.shared, |shared| shared == OnOff::On);
@@ -221,7 +221,7 @@ pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
     check_signers("--signer", &args.signers)?;
     check_signers("--add", &args.add)?;
     check_signers("--remove", &args.remove)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = read_key(&client, &args.name).await?;
     let signers = if args.signers.is_empty() {
         with_changes(key.signers.clone(), &args.add, &args.remove)?
@@ -245,7 +245,7 @@ pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
 
 async fn primary(args: &KeySignersArgs) -> Result<(), CliError> {
     check_signers("--primary", args.primary.as_slice())?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = read_key(&client, &args.name).await?;
 
     let request = v1::SetPrimaryRequest {

@@ -29,7 +29,7 @@ struct LiftView<'a> {
 
 pub(crate) async fn lift_quarantine(args: &KeyLiftArgs) -> Result<(), CliError> {
     let node = check(args)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     check_cluster(&client, args.cluster_id).await?;
     let Some(name) = &args.name else { return lift_all(args, &client).await };
     let mut key = read_key(&client, name).await?;

@@ -28,7 +28,7 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
         }
         KeyCommand::CheckStopped(args) => check_stopped::check_stopped(args).await,
         KeyCommand::List { operator, output } => list(operator, *output).await,
-        KeyCommand::Show { name, operator, output } => show(&connect(operator)?, name, *output).await,
+        KeyCommand::Show { name, operator, output } => show(&connect(operator).await?, name, *output).await,
         KeyCommand::Explain(args) => explain::explain(args).await,
         KeyCommand::Policy(args) => change::policy(args).await,
         KeyCommand::Signers(args) => change::signers(args).await,
@@ -49,7 +49,7 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
 }
 
 async fn list(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
-    let answer = connect(operator)?.list_keys().await?;
+    let answer = connect(operator).await?.list_keys().await?;
     let keys = answer.keys.iter().map(KeyView::read).collect::<Result<Vec<_>, _>>()?;
     if let Some(why) = answer.automation.and_then(|automation| automation.paused) {
         output::note(&format!("automatic failover is paused for all keys: {why}"));

@@ -27,7 +27,7 @@ pub(crate) struct KeyTeamArgs {
 
 pub(super) async fn run(args: &KeyTeamArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = read_key(&client, &args.name).await?;
 
     let request = v1::SetTeamRequest {

@@ -33,7 +33,7 @@ pub(crate) async fn import(args: &KeyImportArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
     // Read the files before any request is sent, so that their errors come first.
     let source = source(args)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let import = Import { name: &args.name, source, confirm_jump: args.confirm_jump, reason: &args.reason };
     let change = import.send(&client).await?;
     output::show(args.output, &ChangeView::of(Some(&args.name), &change), |_| String::new())
@@ -167,7 +167,7 @@ pub(crate) fn public_key(key: &v1::Key) -> Result<PublicKey, CliError> {
 }
 
 pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let key = read_key(&client, &args.name).await?;
     let history = history_in_form(&client, args, key.clone()).await?;
     note_export(&client, v1::NoteExportRequest { of_histories: true, key_id: Some(key.key_id) }).await;

@@ -54,7 +54,7 @@ async fn test_file(named: Option<&Path>) -> Result<String, CliError> {
 async fn test_running_nodes(args: &OperatorArgs) -> Result<String, CliError> {
     let mut sent = Vec::new();
     let mut failures = Vec::new();
-    for (node, answer) in connect(args)?.test_webhooks().await {
+    for (node, answer) in connect(args).await?.test_webhooks().await {
         match answer {
             Err(error @ OperatorError::NotAuthorised { .. }) => return Err(CliError::Operator(error)),
             Err(error) => failures.push(format!("guard node {node} was not tested: {error}")),

@@ -24,7 +24,7 @@ pub(crate) struct Issuing<'a> {
 impl<'a> Issuing<'a> {
     /// Learns the certificates of this owner, so that a new limit revokes all old ones.
     pub(crate) async fn begin(directory: &'a Path, owner: Option<&Identity>) -> Self {
-        let cluster = cluster_of(directory, &OperatorArgs::default());
+        let cluster = cluster_of(directory, &OperatorArgs::default()).await;
         let answers = match &cluster {
             Ok(Some(client)) => catch_up(client, directory, owner).await.unwrap_or(false),
             _ => false,
@@ -59,7 +59,7 @@ impl<'a> Issuing<'a> {
 }
 
 /// `None`: this machine has no `operator.toml` of a cluster with this CA.
-pub(super) fn cluster_of(
+pub(super) async fn cluster_of(
     directory: &Path,
     operator: &OperatorArgs,
 ) -> Result<Option<OperatorClient>, CliError> {
@@ -75,7 +75,7 @@ pub(super) fn cluster_of(
     if !trusted.by_authority().iter().any(|list| ours.iter().any(|own| own.authority == list.authority)) {
         return Ok(None);
     }
-    connect(operator).map(Some)
+    connect(operator).await.map(Some)
 }
 
 /// The directory may be an old copy. Returns whether the cluster has answered.

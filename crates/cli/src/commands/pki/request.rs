@@ -63,7 +63,7 @@ pub(super) fn write_beside(request: &Path, certificate: &str) -> Result<std::pat
 
 pub(super) async fn submit(args: &PkiSubmitArgs) -> Result<(), CliError> {
     let requests: Vec<Csr> = args.files.iter().map(|path| read_csr(path)).collect::<Result<_, _>>()?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let tls = tls_of(&client)?;
 
     let mut views = Vec::new();

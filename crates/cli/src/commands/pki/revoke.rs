@@ -18,7 +18,7 @@ use std::path::Path;
 pub(super) async fn run(args: &PkiRevokeArgs) -> Result<(), CliError> {
     let named = args.role.as_ref().zip(args.name.as_ref());
     let owner = named.map(|(role, name)| parse_identity(role, name)).transpose()?;
-    let cluster = if args.offline { Ok(None) } else { cluster_of(&args.dir, &args.operator) };
+    let cluster = if args.offline { Ok(None) } else { cluster_of(&args.dir, &args.operator).await };
     let mut processes = Vec::new();
     if let Ok(Some(client)) = &cluster {
         catch_up(client, &args.dir, owner.as_ref()).await?;

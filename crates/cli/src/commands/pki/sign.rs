@@ -51,7 +51,7 @@ struct Signing<'a> {
 }
 
 pub(super) async fn run(args: &PkiSignArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let tls = tls_of(&client)?;
     if let Some(directory) = &args.dir {
         read_authority(directory)?;

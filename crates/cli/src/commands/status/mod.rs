@@ -111,7 +111,7 @@ pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     let signer = signer_beside(&path)?;
     let detail =
         if matches!(args.output, OutputFormat::Json) { status::Detail::Keys } else { status::Detail::Few };
-    let cluster = status::ask(&operator::connect(&args.operator)?, WAIT, detail).await?;
+    let cluster = status::ask(&operator::connect(&args.operator).await?, WAIT, detail).await?;
     let view = StatusView::of(&cluster, signer);
     output::show(args.output, &view, render)?;
     cluster.confirm()?;

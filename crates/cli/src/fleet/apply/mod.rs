@@ -103,7 +103,7 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
         return remaining(if args.check { paths.len() } else { 0 });
     }
     wanted.iter().filter_map(WantedKey::warning).for_each(|warning| output::note(&warning));
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let found = client.list_keys().await?.keys;
     let steps = plan::plan(&wanted, &found).map_err(wrong)?;
     let views: Vec<StepView<'_>> = steps.iter().map(|step| view(step, path)).collect();
@@ -236,7 +236,7 @@ fn render(step: &StepView<'_>) -> String {
 }
 
 async fn print(args: &ApplyArgs) -> Result<(), CliError> {
-    output::data(&render_file(connect(&args.operator)?.list_keys().await?.keys)?)
+    output::data(&render_file(connect(&args.operator).await?.list_keys().await?.keys)?)
 }
 
 fn render_file(mut keys: Vec<v1::Key>) -> Result<String, CliError> {

@@ -87,11 +87,11 @@ struct Task {
 pub(crate) async fn run(args: &TaskArgs) -> Result<(), CliError> {
     if args.action == KeyAction::Remove {
         let options: RemoveOptions = options::parse(&args.script, &args.words)?;
-        return remove::run(&Task::new(args, &OPERATOR)?, &options).await;
+        return remove::run(&Task::new(args, &OPERATOR).await?, &options).await;
     }
 
     let options = Options::read(&args.script, &args.words)?;
-    let task = Task::new(args, &options.history.operator)?;
+    let task = Task::new(args, &options.history.operator).await?;
     match &options.check {
         Some(homes) => check::run(&task, homes).await,
         None if options.update => update::run(&task, &options).await,
@@ -149,7 +149,7 @@ impl WantedSigner {
 }
 
 impl Task {
-    fn new(args: &TaskArgs, operator: &OperatorArgs) -> Result<Self, CliError> {
+    async fn new(args: &TaskArgs, operator: &OperatorArgs) -> Result<Self, CliError> {
         let unlisted = |name: &String| WantedSigner { name: name.clone(), place: None, chain_file: None };
         let mut task = Self {
             name: args.name.clone(),
@@ -157,7 +157,7 @@ impl Task {
             signers: args.signers.iter().map(unlisted).collect(),
             listed: None,
             shell: Shell { script: args.script.clone() },
-            client: connect(operator)?,
+            client: connect(operator).await?,
         };
 
         if let Some(path) = &args.keys_file {

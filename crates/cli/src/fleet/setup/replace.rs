@@ -127,7 +127,7 @@ async fn read_state(
         }
         return Ok((backup, running));
     }
-    let client = connect(operator)?;
+    let client = connect(operator).await?;
     let backup =
         Backup::decode(&client.download_state().await?.into_bytes().await?).map_err(CliError::answer)?;
     for node in client.node_status().await.into_iter().filter_map(|report| report.status.ok()) {

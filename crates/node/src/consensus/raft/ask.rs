@@ -111,7 +111,7 @@ impl PeerAsker {
     pub(crate) async fn machine_accepts(&self, node_id: u64, node: &GuardNode, limit: Duration) -> bool {
         let address = self.peers.addresses.resolve(node_id, &node.peer_address);
         let Some((host, port)) = host_and_port(address) else { return false };
-        matches!(tokio::time::timeout(limit, Stream::connect(host, port, limit)).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout(limit, Stream::connect_to_verify(host, port, limit)).await, Ok(Ok(_)))
     }
 
     /// Whether a new connection to the node fails. A node that is only slow, or that refuses the question, still runs.

@@ -15,8 +15,8 @@ const MEASURE_FOR: Duration = Duration::from_secs(2);
 const WARM_UP: Duration = Duration::from_secs(1);
 
 pub(crate) async fn run(args: &BenchFailoverArgs) -> Result<(), Failure> {
-    let cluster = target(&args.target)?;
-    let standby = target_as(&args.target, "--standby-cert", &args.standby_cert, &args.standby_key)?;
+    let cluster = target(&args.target).await?;
+    let standby = target_as(&args.target, "--standby-cert", &args.standby_cert, &args.standby_key).await?;
     let mut run = Run { args, cluster, standby, others: None, found: Measurements::default() };
     if args.others > 0 {
         run.others = Some(run.cluster.lease_keys(args.others as usize).await?);

@@ -47,11 +47,11 @@ pub(crate) async fn run(command: &BenchCommand) -> Result<(), CliError> {
     result.map_err(|Failure(error)| error)
 }
 
-pub(crate) fn target(args: &BenchTargetArgs) -> Result<BenchCluster, Failure> {
-    target_as(args, "--signer-cert", &args.signer_cert, &args.signer_key)
+pub(crate) async fn target(args: &BenchTargetArgs) -> Result<BenchCluster, Failure> {
+    target_as(args, "--signer-cert", &args.signer_cert, &args.signer_key).await
 }
 
-pub(crate) fn target_as(
+pub(crate) async fn target_as(
     args: &BenchTargetArgs,
     option: &'static str,
     cert: &Path,
@@ -60,12 +60,12 @@ pub(crate) fn target_as(
     let (_, config) = operator_config(&args.operator)?;
     let tls = TlsFiles { ca: config.tls.ca.clone(), cert: cert.to_owned(), key: key.to_owned() };
     let signer = argument(option, &cert.to_string_lossy(), tls.load())?;
-    let operator = connect(&args.operator)?;
+    let operator = connect(&args.operator).await?;
     Ok(BenchCluster { operator, endpoints: config.guard, signer, sessions: SESSIONS })
 }
 
 async fn approve(args: &BenchApproveArgs) -> Result<(), Failure> {
-    let cluster = target(&args.target)?;
+    let cluster = target(&args.target).await?;
     let mut keys = cluster.lease_keys(args.clients as usize).await?;
     let measured = measure_approvals(args, &cluster, &mut keys).await;
     let retired = cluster.retire(&keys).await;
@@ -106,7 +106,7 @@ async fn measure_approvals(
 }
 
 async fn burst(args: &BenchBurstArgs) -> Result<(), Failure> {
-    let cluster = target(&args.target)?;
+    let cluster = target(&args.target).await?;
     let mut keys = cluster.lease_keys(args.keys as usize).await?;
     let measured = measure_bursts(args, &cluster, &mut keys).await;
     let retired = cluster.retire(&keys).await;
@@ -134,7 +134,7 @@ async fn measure_bursts(
 }
 
 async fn reserve(args: &BenchReserveArgs) -> Result<(), Failure> {
-    let cluster = target(&args.target)?;
+    let cluster = target(&args.target).await?;
     let window_heights = u64::from(args.window);
     let spec = KeySpec { window_heights: Some(window_heights), standby: None };
     let keys = cluster.lease_keys_as(args.keys as usize, spec).await?;

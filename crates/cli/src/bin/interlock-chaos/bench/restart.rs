@@ -22,7 +22,7 @@ const ASK_EVERY: Duration = Duration::from_millis(5);
 
 pub(crate) async fn run(args: &BenchRestartArgs) -> Result<(), Failure> {
     let node_id = node_id(&args.node_config)?;
-    let operator = connect(&args.operator)?;
+    let operator = connect(&args.operator).await?;
     // The answers of a node that already runs would count for the node that is started here.
     if report(&operator, node_id).await?.status.is_ok() {
         return Err(restart_failed(format!("node {node_id} runs already: stop it first")));

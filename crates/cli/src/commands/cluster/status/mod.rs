@@ -155,7 +155,7 @@ pub(crate) async fn status(
     wait_s: u64,
     format: OutputFormat,
 ) -> Result<(), CliError> {
-    let view = ask(&connect(operator)?, Duration::from_secs(wait_s), Detail::KeysOfSigners).await?;
+    let view = ask(&connect(operator).await?, Duration::from_secs(wait_s), Detail::KeysOfSigners).await?;
     output::show(format, &view, render)?;
     view.confirm()
 }

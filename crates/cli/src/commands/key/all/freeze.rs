@@ -96,7 +96,7 @@ pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> 
     if args.reason.contains(NOTE_START.trim_start()) {
         return Err(wrong_argument("--reason", &args.reason, "leave out the note in brackets"));
     }
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let loaded = LoadedKeys::read(&client).await;
     let keys = args.network.keys(&client).await?;
     // Skip frozen keys: a second freeze would replace the first reason.
@@ -128,7 +128,7 @@ pub(crate) async fn record_export(client: &OperatorClient, keys: &[v1::Key]) -> 
 pub(crate) async fn unfreeze_all(args: &KeyUnfreezeAllArgs) -> Result<(), CliError> {
     let KeyUnfreezeAllArgs { all: args, frozen_for, signed_nothing_elsewhere } = args;
     reason(&args.reason)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let mut keys = args.network.keys(&client).await?;
     // The operator may have copied the reason with its note.
     let frozen_for = frozen_for.split_once(NOTE_START).map_or(frozen_for.as_str(), |(reason, _)| reason);

@@ -131,7 +131,7 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
     }
     let history = args.eip3076.as_deref().map(|file| history(file, root)).transpose()?.unwrap_or_default();
     let mut new = claims(args, &history, root, &keys)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     super::lift_quarantine::check_cluster(&client, args.old_cluster.cluster_id).await?;
     if let Some(network) = Network::of_chain(root) {
         check_clock(client.clock_ahead().await, &network)?;
@@ -299,7 +299,7 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
     reason(&args.reason)?;
     // Read the file before any request is sent, so that its errors come first. It is read once for all keys.
     let mut claims = history(&args.eip3076, args.network.root()?)?;
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     let mut names = Vec::new();
     let mut requests = Vec::new();
     let mut not_in_file = Vec::new();
@@ -337,7 +337,7 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
 }
 
 pub(crate) async fn export_all(operator: &OperatorArgs, network: &NetworkArgs) -> Result<(), CliError> {
-    let client = connect(operator)?;
+    let client = connect(operator).await?;
     let keys = network.keys(&client).await?;
     let in_use = keys.iter().filter(|key| !KeyState::from(*key).stays_stopped()).count();
     if in_use > 0 {

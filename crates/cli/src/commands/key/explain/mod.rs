@@ -48,7 +48,7 @@ struct CaseView {
 }
 
 pub(crate) async fn explain(args: &KeyExplainArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
+    let client = connect(&args.operator).await?;
     // The protocol of the key determines which flags describe a position.
     let key = read_key(&client, &args.name).await?;
     let request = args.request(protocol(&key.protocol)?)?;

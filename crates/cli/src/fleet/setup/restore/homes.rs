@@ -20,7 +20,7 @@ pub(super) async fn lines(backup: Option<&State>, operator: &OperatorArgs) -> St
     }
 
     let mut newer = Addresses::new();
-    if let Ok(client) = connect(operator) {
+    if let Ok(client) = connect(operator).await {
         for process in client.processes_of_any_node().await {
             newer.entry(process.name).or_default().extend(process.home.map(|home| home.address));
         }

@@ -28,7 +28,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, args: StepArgs) ->
     let attestation = read_file(&context.in_run(ATTESTATION_FILE))?;
     let cluster =
         crate::operator::signing_history::parse_cluster_id("the cluster ID", &context.new_cluster()?.id)?;
-    let client = connect(&context.operator)?;
+    let client = connect(&context.operator).await?;
     freeze(&client, &args.frozen_keys).await?;
 
     let lift =

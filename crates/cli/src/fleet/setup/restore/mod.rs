@@ -160,7 +160,7 @@ impl<'a> Context<'a> {
     }
 
     async fn require_answer(&self, cluster: &NewCluster) -> Result<(), CliError> {
-        let answered = hex::encode(connect(&self.operator)?.members().await?.cluster_id);
+        let answered = hex::encode(connect(&self.operator).await?.members().await?.cluster_id);
         if answered == cluster.id {
             return Ok(());
         }
@@ -233,12 +233,12 @@ pub(crate) async fn step(args: StepArgs) -> Result<(), CliError> {
         Step::Plan => Box::pin(plan::run(&context, &fleet, args)).await,
         Step::Wait => {
             wait(&context).await?;
-            finish::announce(&connect(&context.operator)?).await;
+            finish::announce(&connect(&context.operator).await?).await;
             Ok(())
         }
         Step::Lift => Box::pin(lift::run(&context, &fleet, args)).await,
         Step::Finish => {
-            let blocked = finish::run(&connect(&context.operator)?).await?;
+            let blocked = finish::run(&connect(&context.operator).await?).await?;
             Ok(write(&context.in_run("blocked"), &blocked)?)
         }
     }

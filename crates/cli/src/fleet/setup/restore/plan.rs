@@ -79,7 +79,7 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
 /// Does what an earlier run has left. Services that run in the new cluster are not disturbed.
 async fn resume(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(), CliError> {
     let cluster = context.new_cluster()?;
-    let client = connect(&context.operator)?;
+    let client = connect(&context.operator).await?;
     let mut keys = client.list_keys().await?.keys;
     let mut added = added::signers(args, fleet, &keys, &context.valid_owners())?;
     for key in &mut keys {
