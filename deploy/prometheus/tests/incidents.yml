@@ -8,6 +8,8 @@ tests:
     input_series:
       - { series: 'interlock_is_leader{instance="a"}', values: '1 1 0x8' }
       - { series: 'interlock_is_leader{instance="b"}', values: '0 0 0 1x7' }
+      - { series: 'interlock_has_leader{instance="a"}', values: '1 1 0x8' }
+      - { series: 'interlock_has_leader{instance="b"}', values: '1 1 0 1x7' }
       - { series: 'interlock_incident{kind="jailed",severity="critical",about="key val",instance="a"}', values: '1x10' }
       - { series: 'interlock_incident{kind="jailed",severity="critical",about="key val",instance="b"}', values: '1x4 stale' }
     alert_rule_test:
@@ -17,6 +19,30 @@ tests:
           - exp_labels: { severity: critical, about: key val, kind: jailed }
             exp_annotations: { summary: "key val: an incident that began with jailed", runbook_url: docs/operating/alerts/InterlockIncident.md }
       - { eval_time: 5m, alertname: InterlockIncident, exp_alerts: [] }
+  - name: a node that is cut off pages for no ended incident while a scrape of the leader fails
+    interval: 1m
+    input_series:
+      - { series: 'interlock_is_leader{instance="a"}', values: '1 1 stale 1' }
+      - { series: 'interlock_has_leader{instance="a"}', values: '1 1 stale 1' }
+      - { series: 'interlock_is_leader{instance="b"}', values: '0x3' }
+      - { series: 'interlock_has_leader{instance="b"}', values: '0x3' }
+      - { series: 'interlock_incident{kind="frozen",severity="critical",about="key val",instance="b"}', values: '1x3' }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: InterlockIncident, exp_alerts: [] }
+  - name: failed scrapes end no incident, but the removal of its cluster does
+    interval: 1m
+    input_series:
+      - { series: 'up{job="interlock",cluster="c",instance="a"}', values: '1 1 0x7 stale' }
+      - { series: 'interlock_is_leader{cluster="c",instance="a"}', values: '1 1 stale' }
+      - { series: 'interlock_has_leader{cluster="c",instance="a"}', values: '1 1 stale' }
+      - { series: 'interlock_incident{cluster="c",kind="frozen",severity="critical",about="key val",instance="a"}', values: '1 1 stale' }
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: InterlockIncident
+        exp_alerts:
+          - exp_labels: { cluster: c, severity: critical, about: key val, kind: frozen }
+            exp_annotations: { summary: "key val: an incident that began with frozen", runbook_url: docs/operating/alerts/InterlockIncident.md }
+      - { eval_time: 10m, alertname: InterlockIncident, exp_alerts: [] }
   - name: announced work fires nothing until it ends
     interval: 1m
     input_series:
