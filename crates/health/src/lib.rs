@@ -24,6 +24,7 @@ pub mod incident;
 mod key;
 mod kind;
 mod new_key;
+mod order;
 mod probe;
 mod problem;
 mod process;
@@ -48,6 +49,7 @@ pub use interlock_core::witness::Standing;
 pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
 pub use kind::{Kind, Source};
 pub use new_key::{INSTALLATION_TIME, is_new_key};
+pub use order::sort_name;
 pub use probe::{
     Check, Found, KeyCounts, SignerProbeFacts, node_probe, render, signer_probe, web3signer_probe,
 };

@@ -42,6 +42,8 @@ pub struct Duties {
     pub stretches: Vec<Stretch>,
     pub before: Option<UnseenTime>,
     pub after: Option<UnseenTime>,
+    /// The same as `after`, however short it is.
+    end: Option<UnseenTime>,
 }
 
 impl Duties {
@@ -69,11 +71,19 @@ impl Duties {
             add(&mut stretches, &run, heights, period_ms);
         }
 
+        let is_long = |time: &UnseenTime| length(&time.ms) > UNSEEN_MIN_MS;
+        let end = unseen(last_ms.max(served_ms.start)..served_ms.end, block_ms);
         Self {
             stretches,
-            before: unseen(served_ms.start..first_ms.min(served_ms.end), block_ms),
-            after: unseen(last_ms.max(served_ms.start)..served_ms.end, block_ms),
+            before: unseen(served_ms.start..first_ms.min(served_ms.end), block_ms).filter(is_long),
+            after: end.clone().filter(is_long),
+            end,
         }
+    }
+
+    /// For a key that does not sign at the end of the period. Then a short time without blocks is a sign of a loss too.
+    pub fn end_with_stop(&mut self) {
+        self.after.clone_from(&self.end);
     }
 
     pub fn estimated_blocks(&self) -> u64 {
@@ -180,7 +190,7 @@ fn unknown(
 
 fn unseen(ms: Range<u64>, block_ms: Option<u64>) -> Option<UnseenTime> {
     let block_ms = block_ms.unwrap_or(BLOCK_MS_DEFAULT);
-    (length(&ms) > UNSEEN_MIN_MS).then(|| UnseenTime { estimated_blocks: length(&ms).div_ceil(block_ms), ms })
+    (!ms.is_empty()).then(|| UnseenTime { estimated_blocks: length(&ms).div_ceil(block_ms), ms })
 }
 
 /// No run has a long pause of the chain in it.

@@ -136,14 +136,21 @@ function failed(error) {
   showBanner("unknown", "Token needed", []);
 }
 
+function outdatedText(isOld) {
+  if (isOld) return `Out of date: all values are from ${clock(shown.overview.node.now_ms)}.`;
+  if (shown?.overview.cluster.leader === null) return "This guard node has no leader, so its keys and uptimes may be out of date.";
+  return null;
+}
+
 /** Shows the verdict only while it is recent. */
 function showAge() {
   const age = shown === null ? 0 : Date.now() - shown.arrivedAt;
   // A browser lets a hidden tab ask only once a minute. There, age alone is no sign of a failure.
   const isOld = age > OLD_MS && (failures > 0 || !document.hidden);
   document.body.classList.toggle("past", isOld);
-  fill(at("fresh"), shown === null || isOld ? "" : "live");
-  fill(at("outdated"), isOld ? `Out of date: all values are from ${clock(shown.overview.node.now_ms)}.` : null);
+  const warning = outdatedText(isOld);
+  fill(at("fresh"), shown === null || warning !== null ? "" : "live");
+  fill(at("outdated"), warning);
   if (isOld) {
     const silence = `Guard node ${shown.overview.node.id} has not answered for ${lasting(age)}${said ? ` (${said})` : ""}.`;
     const advice = el("li", "", "Open the status page of another guard node, or run ", el("code", "", "interlock status"), ".");

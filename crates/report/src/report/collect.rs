@@ -270,6 +270,9 @@ impl Collector {
         if event.unix_ms < self.period.to_ms {
             self.found.last_event = link.or(self.found.last_event);
             self.found.newest = event.newest_record.or(self.found.newest);
+            if let Fact::Alarm(alarm) = &event.fact {
+                self.uptimes.add_alarm(alarm);
+            }
         }
         match &event.fact {
             Fact::Command(command, verdict) => self.identify(command, verdict, Some(event.unix_ms)),

@@ -4,10 +4,12 @@ use super::super::entry::MoveCause;
 use super::*;
 use interlock_core::cometbft::{CometbftClaim, CometbftIntent, Step, Timestamp};
 use interlock_core::command::AddKey;
+use interlock_core::witness::{Outcome, Run};
 use interlock_core::{
     ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Grounds, Holder, Incarnation, Intent, KeyName,
     NodeName, Policy, PublicKey, Reason, SignerId, State,
 };
+use interlock_health::incident::Alarm;
 use interlock_node::AuditRecord;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
@@ -476,15 +478,14 @@ fn a_wrong_clock_hides_no_event() {
     }
 }
 
+fn event(unix_ms: u64, key: Option<KeyId>, fact: Fact) -> Event {
+    let at = LogPosition { log_index: 1, item: 0 };
+    Event { at, unix_ms, fact, key, key_name: None, author: None, newest_record: None }
+}
+
 /// Blocks take 10 s. The votes of the heights 20 to 39 are lost, and the next one is signed at 410 s.
 #[test]
 fn a_time_without_a_leader_is_the_cause_of_the_blocks_that_it_cost() {
-    use interlock_core::witness::{Outcome, Run};
-    use interlock_health::incident::Alarm;
-    let event = |unix_ms, key, fact| {
-        let at = LogPosition { log_index: 1, item: 0 };
-        Event { at, unix_ms, fact, key, key_name: None, author: None, newest_record: None }
-    };
     let run = |(first, outcome): (u32, Outcome)| {
         let [first_unix_seconds, last_unix_seconds] = [first, first + 19].map(|it| i64::from(it) * 10);
         Run { first_height: first.into(), count: 20, first_unix_seconds, last_unix_seconds, outcome }
@@ -506,5 +507,29 @@ fn a_time_without_a_leader_is_the_cause_of_the_blocks_that_it_cost() {
         let uptime = serde_json::to_value(&collector.finish_events(600_000, 600_000).uptime[0]).unwrap();
         assert_eq!(uptime["outages"][0]["cause_kind"].as_str(), kind, "{from_ms} to {to_ms}");
         assert_eq!(uptime["heights"], serde_json::json!([0, 59]));
+    }
+}
+
+/// Bug: 40 s after the death of both signers, the report said "100.000 %: target met".
+#[test]
+fn the_unseen_end_of_a_period_is_unknown_while_its_key_cannot_sign() {
+    let key = KeyId([1; 32]);
+    let (first_unix_seconds, last_unix_seconds) = (0, 560);
+    let run =
+        Run { first_height: 1, count: 57, first_unix_seconds, last_unix_seconds, outcome: Outcome::Signed };
+
+    for (kind, ended_ms, unknown) in
+        [(Kind::HolderGone, 600_000, 4), (Kind::HolderGone, 590_000, 0), (Kind::NoStandby, 600_000, 0)]
+    {
+        let problem = interlock_health::Problem::of(kind, &Subject::Cluster, "text");
+        let record = Alarm::of(&problem, Some(570_000)).to_record((key, kind));
+        let alarm = |is_open| Fact::Alarm(Box::new(AlarmRecord { is_open, ..record.clone() }));
+
+        let mut collector = Collector::new(Period { from_ms: 0, to_ms: 600_000 });
+        collector.add_event(None, &event(565_000, Some(key), Fact::Blocks(vec![run])));
+        collector.add_event(None, &event(570_000, Some(key), alarm(true)));
+        collector.add_event(None, &event(ended_ms, Some(key), alarm(false)));
+        let found = collector.finish_events(600_000, 600_000);
+        assert_eq!(found.uptime[0].unknown_estimated, unknown, "{kind:?} until {ended_ms}");
     }
 }

@@ -10,12 +10,16 @@ use super::uptime::Uptime;
 use super::validators::{Attestations, Proposals, ValidatorSet, ValidatorUptime};
 use super::view::name_or_id;
 use interlock_core::events::DAY_MS;
+use interlock_health::sort_name;
 use interlock_health::uptime::Counts;
 
 /// A longer period shows only its last days one by one.
 const DAYS_MAX: u64 = 400;
 const BULK_MIN: usize = 10;
+/// Names in a row about a command. Ethereum keys can be thousands.
 const NAMES_MAX: usize = 100;
+/// Names in a summary, or in the row of an outage. The lines of the single keys have the others.
+pub(super) const FEW_NAMES: usize = 10;
 const MINUTE: usize = "2026-12-31 18:00".len();
 
 pub(super) struct Document {
@@ -97,7 +101,7 @@ impl Document {
             days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),
         };
         let mut keys: Vec<_> = found.uptime.iter().map(summary).collect();
-        keys.sort_by(|left, right| left.name.cmp(&right.name));
+        keys.sort_by_cached_key(|key| sort_name(&key.name));
         for set in &found.ethereum {
             let total = set.attestations.unwrap_or_default().counts();
             let validators = set.validators.iter().map(validator_line).collect();
@@ -120,8 +124,7 @@ impl Document {
         ];
         let [from, to] = [period.from_ms, period.to_ms].map(|ms| short_time(&rfc3339(ms)));
         let warning = warning.or_else(|| found.wrong_clock.clone());
-        let mut joined_outages = join(found.uptime.iter().flat_map(losses).collect());
-        joined_outages.extend(found.ethereum.iter().flat_map(set_outages));
+        let joined_outages = joined_outages(found);
         Self { from, to, target, warning, keys, outages: all_outages(found), joined_outages, lists }
     }
 }
@@ -183,7 +186,13 @@ pub(super) fn validator_line(validator: &ValidatorUptime) -> ValidatorLine {
     }
 }
 
-pub(super) fn all_outages(found: &Collected) -> Vec<Line> {
+pub(super) fn joined_outages(found: &Collected) -> Vec<Line> {
+    let mut lines = join(found.uptime.iter().flat_map(losses).collect());
+    lines.extend(found.ethereum.iter().flat_map(set_outages));
+    lines
+}
+
+fn all_outages(found: &Collected) -> Vec<Line> {
     let of_keys = found.uptime.iter().flat_map(losses).map(|loss| loss.line);
     of_keys.chain(found.ethereum.iter().flat_map(set_outages)).collect()
 }
@@ -261,12 +270,24 @@ fn losses(key: &Uptime) -> Vec<Loss> {
     losses
 }
 
-/// Ethereum keys can be thousands.
-pub(super) fn name_list(names: &[&str]) -> String {
-    match names.split_at_checked(NAMES_MAX) {
+/// The first `most` names, and the number of the others.
+pub(super) fn name_list(names: &[&str], most: usize) -> String {
+    match names.split_at_checked(most) {
         Some((first, more)) if !more.is_empty() => format!("{} and {} more", first.join(", "), more.len()),
         _ => names.join(", "),
     }
+}
+
+/// The names with the lowest uptime, each with its figure. An unknown uptime comes first.
+pub(super) fn lowest(mut uptimes: Vec<(&str, Option<f64>)>) -> String {
+    uptimes.sort_by(|(_, one), (_, other)| one.unwrap_or(-1.0).total_cmp(&other.unwrap_or(-1.0)));
+    let named = uptimes.iter().map(|(name, percent)| format!("{name} ({})", percent_text(*percent)));
+    let named: Vec<String> = named.collect();
+    name_list(&named.iter().map(String::as_str).collect::<Vec<_>>(), FEW_NAMES)
+}
+
+pub(super) fn percent_text(percent: Option<f64>) -> String {
+    percent.map_or_else(|| "no uptime".to_owned(), |percent| format!("{percent:.3} %"))
 }
 
 /// A command for many keys is one line.
@@ -279,7 +300,10 @@ fn join_bulk(lines: &[Line]) -> Vec<Line> {
             ..BULK_MIN => joined.extend_from_slice(same),
             count => {
                 let names: Vec<&str> = same.iter().map(|line| line.key.as_str()).collect();
-                joined.push(Line { key: format!("{count} keys: {}", name_list(&names)), ..same[0].clone() });
+                joined.push(Line {
+                    key: format!("{count} keys: {}", name_list(&names, NAMES_MAX)),
+                    ..same[0].clone()
+                });
             }
         }
     }

@@ -1,7 +1,7 @@
 //! A report as one HTML file, which needs no network and no script.
 
 use super::document::{
-    Covers, Document, KeySummary, Line, OUTAGES_TITLE, TargetResult, ValidatorLine, name_list,
+    Covers, Document, KeySummary, Line, OUTAGES_TITLE, TargetResult, ValidatorLine, lowest, percent_text,
 };
 use interlock_health::uptime::Counts;
 
@@ -50,10 +50,8 @@ fn overview(keys: &[KeySummary]) -> String {
     for (result, class, title) in
         [(TargetResult::Missed, "bad", "Target missed"), (TargetResult::Unproven, "soft", "Not proven")]
     {
-        let named = with(result).map(|key| format!("{} ({})", key.name, percent_text(key.total.percent())));
-        let named: Vec<String> = named.collect();
-        if !named.is_empty() {
-            let list = name_list(&named.iter().map(String::as_str).collect::<Vec<_>>());
+        let list = lowest(with(result).map(|key| (key.name.as_str(), key.total.percent())).collect());
+        if !list.is_empty() {
             text += &format!("<p><b class={class}>{title}:</b> {}</p>\n", escape(&list));
         }
     }
@@ -113,10 +111,6 @@ fn bar(date: &str, counts: Option<Counts>, target: f64, covers: &Covers) -> Stri
     };
     let day = date.rsplit('-').next().unwrap_or_default();
     format!("<div title=\"{date}: {title}\"><b class={class}>{sign}</b>{day}</div>")
-}
-
-fn percent_text(percent: Option<f64>) -> String {
-    percent.map_or_else(|| "no uptime".to_owned(), |percent| format!("{percent:.3} %"))
 }
 
 fn counts_text(Counts { signed, missed, jailed, not_in_set, unknown }: Counts, covers: &Covers) -> String {

@@ -2,9 +2,10 @@
 //!
 //! One fault stops many keys, and a bad link costs a block again and again. Each is one row.
 
-use super::document::{Line, name_list, short_time};
+use super::document::{FEW_NAMES, Line, name_list, short_time};
 use super::outage::CauseKind;
 use super::period::rfc3339;
+use interlock_health::sort_name;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -69,7 +70,9 @@ fn blocks(outage: &[Loss]) -> Option<u64> {
 
 fn keys<'a>(losses: impl Iterator<Item = &'a Loss>) -> String {
     let names: BTreeSet<&str> = losses.map(|loss| loss.line.key.as_str()).collect();
-    name_list(&Vec::from_iter(names))
+    let mut names = Vec::from_iter(names);
+    names.sort_by_cached_key(|name| sort_name(name));
+    name_list(&names, FEW_NAMES)
 }
 
 fn row(outage: &[Loss]) -> Line {
@@ -110,6 +113,12 @@ mod tests {
             rows[1].text,
             "3 blocks missed, until 1970-01-01 00:08:24. Cause: the guard cluster was unavailable"
         );
+    }
+
+    #[test]
+    fn a_row_names_the_first_of_many_keys_in_the_order_of_their_numbers() {
+        let rows = join((1..=80).map(|key| loss(key, 500, None)).collect());
+        assert_eq!(rows[0].key, "k1, k2, k3, k4, k5, k6, k7, k8, k9, k10 and 70 more");
     }
 
     proptest! {

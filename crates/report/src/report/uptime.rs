@@ -3,9 +3,11 @@
 use super::entry::Entry;
 use super::outage::{Cause, Outage, outages};
 use super::period::{Period, rfc3339};
+use interlock_core::events::AlarmRecord;
 use interlock_core::witness::{Outcome, Run, Witnessed};
 use interlock_core::{Action, Command, Intent, KeyId, Rule, Verdict};
 use interlock_health::uptime::{Counts, Duties, Stretch, UnseenTime};
+use interlock_health::{Kind, Severity};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -80,6 +82,8 @@ pub(super) struct Uptimes {
     added_ms: BTreeMap<KeyId, u64>,
     /// The keys that were retired or removed in the period.
     ended_ms: BTreeMap<KeyId, u64>,
+    /// The open alarms that stop each key.
+    stops: BTreeMap<KeyId, BTreeSet<Kind>>,
 }
 
 impl Uptimes {
@@ -122,6 +126,18 @@ impl Uptimes {
         self.runs.entry(key).or_default().extend(near);
     }
 
+    /// Pass each alarm up to the end of the period.
+    pub(super) fn add_alarm(&mut self, alarm: &AlarmRecord) {
+        let (key, label) = &alarm.id;
+        let Some(kind) = Kind::from_label(label).filter(|kind| kind.stops_signing()) else { return };
+        let stops = self.stops.entry(*key).or_default();
+        if alarm.is_open && Severity::from_name(&alarm.severity) == Severity::Critical {
+            stops.insert(kind);
+        } else {
+            stops.remove(&kind);
+        }
+    }
+
     /// Of refusals by one rule, it keeps one in each minute.
     pub(super) fn note(&mut self, key: KeyId, ms: u64, entry: &Entry, text: String) {
         let refused_by = match entry {
@@ -160,7 +176,10 @@ impl Uptimes {
         for (key, runs) in self.runs {
             let from_ms = self.added_ms.get(&key).copied().unwrap_or(period.from_ms);
             let to_ms = self.ended_ms.get(&key).copied().unwrap_or(period.to_ms);
-            let duties = Duties::new(runs, &period.range(), &(from_ms..to_ms));
+            let mut duties = Duties::new(runs, &period.range(), &(from_ms..to_ms));
+            if to_ms == period.to_ms && self.stops.get(&key).is_some_and(|stops| !stops.is_empty()) {
+                duties.end_with_stop();
+            }
             if duties.stretches.is_empty() && !self.signing.contains(&key) {
                 continue;
             }

@@ -1,7 +1,7 @@
 //! The output of a report: one line of JSON, or tables.
 
 use super::collect::{Collected, DoubleSign, Place, Placed};
-use super::document::{all_outages, duties_text, range_text, set_name, validator_line};
+use super::document::{duties_text, joined_outages, lowest, range_text, set_name, validator_line};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
@@ -9,6 +9,7 @@ use super::uptime::{OUTCOMES, Uptime};
 use super::validators::ValidatorSet;
 use crate::views::PlaceView;
 use interlock_command::output::table;
+use interlock_health::sort_name;
 use serde::Serialize;
 
 /// The table shows so many validators of a set. The other formats have all.
@@ -122,15 +123,11 @@ pub fn render(view: &ReportView) -> String {
         text += &format!("INCOMPLETE: {missing}\n");
     }
     text.extend(found.wrong_clock.iter().map(|problem| format!("WRONG CLOCK: {problem}\n")));
-    for key in &found.uptime {
-        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
-        let [chain_id, address] =
-            [&key.chain_id, &key.validator_address].map(|it| it.as_deref().unwrap_or("unknown"));
-        let range = range_text("blocks", key.heights);
-        text += &format!("{name}: chain {chain_id}, validator address {address}{range}\n");
-    }
-    if !found.uptime.is_empty() || found.ethereum.is_empty() {
-        section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
+
+    let keys = by_name(&found.uptime);
+    text += &summary(&keys);
+    if !keys.is_empty() || found.ethereum.is_empty() {
+        section(&mut text, "Uptime on the chain, in blocks", uptime(&keys));
     }
     for set in &found.ethereum {
         let title =
@@ -156,6 +153,9 @@ pub fn render(view: &ReportView) -> String {
         .iter()
         .map(|refusal| [format!("R{} {}", refusal.rule, refusal.rule_name), refusal.requests.to_string()]);
     section(&mut text, "Other refusals", rows(["RULE", "REQUESTS"], refusals));
+    if !keys.is_empty() {
+        section(&mut text, "Validators", Some(keys.iter().map(identity).collect()));
+    }
     text += "\nAudit chain\n";
     text += &view.chain.as_ref().map_or_else(|| "nothing to check\n".to_owned(), chain);
     text += "\nNot recorded here\n";
@@ -186,9 +186,38 @@ pub(super) fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
     name.cloned().or_else(|| Some(id?.chars().take(12).collect())).unwrap_or_else(|| "all".to_owned())
 }
 
-fn uptime(keys: &[Uptime]) -> Option<String> {
-    let line = |key: &Uptime| {
-        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+type Named<'a> = (String, &'a Uptime);
+
+fn by_name(keys: &[Uptime]) -> Vec<Named<'_>> {
+    let named = keys.iter().map(|key| (name_or_id(key.key_name.as_ref(), key.key_id.as_ref()), key));
+    let mut named: Vec<Named<'_>> = named.collect();
+    named.sort_by_cached_key(|(name, _)| sort_name(name));
+    named
+}
+
+/// The table of a single key is its own summary.
+fn summary(keys: &[Named<'_>]) -> String {
+    if keys.len() < 2 {
+        return String::new();
+    }
+    let others = keys.iter().filter(|(_, key)| key.percent.is_none_or(|percent| percent < 100.0));
+    let others: Vec<_> = others.map(|(name, key)| (name.as_str(), key.percent)).collect();
+
+    let mut text = format!("{} of {} keys signed each block\n", keys.len() - others.len(), keys.len());
+    if !others.is_empty() {
+        text += &format!("Lowest uptime: {}\n", lowest(others));
+    }
+    text
+}
+
+fn identity((name, key): &Named<'_>) -> String {
+    let [chain_id, address] =
+        [&key.chain_id, &key.validator_address].map(|it| it.as_deref().unwrap_or("unknown"));
+    format!("{name}: chain {chain_id}, validator address {address}{}\n", range_text("blocks", key.heights))
+}
+
+fn uptime(keys: &[Named<'_>]) -> Option<String> {
+    let line = |(name, key): &Named<'_>| {
         let percent = cell(key.percent.map(|percent| format!("{percent:.3} %")));
         let [signed, missed, not_included, jailed, foreign, not_in_set, unknown] =
             OUTCOMES.map(|it| key.blocks[it].to_string());
@@ -198,7 +227,7 @@ fn uptime(keys: &[Uptime]) -> Option<String> {
             0 => ", and more".to_owned(),
             count => format!(", and about {count} more"),
         };
-        [name, percent, signed, missed, not_included, jailed, foreign, not_in_set, unknown + &more]
+        [name.clone(), percent, signed, missed, not_included, jailed, foreign, not_in_set, unknown + &more]
     };
     let head =
         ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "JAILED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
@@ -224,7 +253,10 @@ fn validators(set: &ValidatorSet) -> String {
 }
 
 fn gaps(found: &Collected) -> Option<String> {
-    rows(["TIME", "KEY", "GAP"], all_outages(found).into_iter().map(|line| [line.time, line.key, line.text]))
+    rows(
+        ["TIME", "KEY", "GAP"],
+        joined_outages(found).into_iter().map(|line| [line.time, line.key, line.text]),
+    )
 }
 
 fn changes(changes: &[Placed<Change>]) -> Option<String> {
@@ -275,7 +307,9 @@ fn cell(value: Option<impl ToString>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use super::super::uptime::Uptimes;
     use super::*;
+    use interlock_core::KeyId;
 
     #[test]
     fn only_a_chain_without_gaps_and_breaks_is_called_intact() {
@@ -288,6 +322,26 @@ mod tests {
             let text = chain(&view);
             assert!(text.contains(part) && text.contains("intact") == (part == "intact"), "{text}");
         }
+    }
+
+    /// Bug: the text had no summary, and its keys were in the order of their IDs.
+    #[test]
+    fn the_summary_names_the_lowest_uptimes() {
+        let period = Period { from_ms: 0, to_ms: 1_000 };
+        let names = [1, 2, 10].map(|number| (KeyId([11 - number; 32]), format!("val-{number}")));
+        let mut uptimes = Uptimes::default();
+        for (key, _) in &names {
+            uptimes.add_runs(period, *key, &[]);
+        }
+        let mut keys = uptimes.finish(period, &names.into());
+        for (key, percent) in keys.iter_mut().zip([50.0, 99.5, 100.0]) {
+            key.percent = Some(percent);
+        }
+
+        let keys = by_name(&keys);
+        assert_eq!(Vec::from_iter(keys.iter().map(|(name, _)| name)), ["val-1", "val-2", "val-10"]);
+        let expected = "1 of 3 keys signed each block\nLowest uptime: val-10 (50.000 %), val-2 (99.500 %)\n";
+        assert_eq!(summary(&keys), expected);
     }
 
     #[test]

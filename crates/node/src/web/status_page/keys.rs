@@ -12,7 +12,7 @@ use crate::alarms::health::KeyLook;
 use crate::api::Shared;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord, KeyState};
-use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts, Viewpoint};
+use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts, Viewpoint, sort_name};
 use interlock_proto::{Identity, millis};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -169,19 +169,6 @@ async fn sorted(mut scan: Scan, is_open: bool) -> Scan {
     sorting.await.unwrap_or_default()
 }
 
-/// Gives all numbers in a name the same width, so that `val-2` comes before `val-10`.
-fn sort_name(name: &str) -> Vec<u8> {
-    const WIDTH: usize = 20;
-    let mut padded = Vec::new();
-    for part in name.as_bytes().chunk_by(|one, other| one.is_ascii_digit() == other.is_ascii_digit()) {
-        if part.iter().all(u8::is_ascii_digit) {
-            padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
-        }
-        padded.extend_from_slice(part);
-    }
-    padded
-}
-
 /// Whether a key signs now, as far as this node knows.
 fn signing(record: &KeyRecord, viewpoint: Viewpoint, health: &KeyHealth) -> &'static str {
     let has_stop = |severity: Severity| {
@@ -189,9 +176,12 @@ fn signing(record: &KeyRecord, viewpoint: Viewpoint, health: &KeyHealth) -> &'st
     };
     if matches!(record.state, KeyState::Retired { .. }) {
         "retired"
+    } else if viewpoint == Viewpoint::Detached {
+        // Also a freeze that this node knows may have ended.
+        "unknown"
     } else if has_stop(Severity::Critical) {
         "stopped"
-    } else if viewpoint == Viewpoint::Detached || has_stop(Severity::Unknown) {
+    } else if has_stop(Severity::Unknown) {
         "unknown"
     } else if health.activity.is_idle {
         "idle"
@@ -335,13 +325,6 @@ mod tests {
     }
 
     #[test]
-    fn numbers_in_names_sort_by_their_value() {
-        let mut names = ["val-10", "val-2b", "val", "val-2", "eth-11", "val-1"];
-        names.sort_by_key(|name| sort_name(name));
-        assert_eq!(names, ["eth-11", "val", "val-1", "val-2", "val-2b", "val-10"]);
-    }
-
-    #[test]
     fn a_key_signs_only_if_nothing_stops_it_and_this_node_can_know() {
         let held = record(Some(holder("alpha", 1)), Some(5));
         for (viewpoint, severity, kind, expected) in [
@@ -349,6 +332,7 @@ mod tests {
             (Viewpoint::Leader, Severity::Critical, Kind::HolderGone, "stopped"),
             (Viewpoint::Follower, Severity::Unknown, Kind::HolderNotHeard, "unknown"),
             (Viewpoint::Detached, Severity::Warning, Kind::NoStandby, "unknown"),
+            (Viewpoint::Detached, Severity::Critical, Kind::Frozen, "unknown"),
         ] {
             assert_eq!(signing(&held, viewpoint, &with(severity, kind)), expected, "{kind:?}");
         }
