@@ -105,7 +105,7 @@ async fn only_a_complete_answer_of_a_synced_node_of_this_network_says_not_live()
     }
     view.lock().liveness = None;
     view.lock().is_syncing = true;
-    assert!(world.liveness().await.unwrap_err().contains("behind"));
+    assert_eq!(world.liveness().await, Ok(vec![true]), "a node that syncs shows only the aggregator");
     view.lock().root = format!("0x{}", "08".repeat(32));
     assert!(world.liveness().await.unwrap_err().contains("its network is not"));
 }

@@ -37,7 +37,7 @@ impl Kind {
     }
 
     fn is_heard(self) -> bool {
-        !matches!(self, Self::Down | Self::Behind)
+        self != Self::Down
     }
 }
 
