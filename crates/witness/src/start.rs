@@ -2,7 +2,7 @@
 //!
 //! By default, a key waits only if the chain has a vote of it that the guard cluster did not approve. With
 //! `wait_blocks`, it always waits. Invariant: a node that is behind ends no wait, and each vote of a copy extends it.
-//! No wrong clock ends a wait, and only the key's own signatures can make one endless on a chain that needs the key.
+//! Beside a copy, no wrong clock ends the wait. If the chain needs the key, only votes of the key extend it.
 
 use crate::reader::QUIET_BLOCKS;
 use interlock_proto::v1;
